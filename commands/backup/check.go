@@ -66,6 +66,8 @@ func open(ctx context.Context, path string, read func(context.Context, *os.File)
 func readFailure(path string, err error) error {
 	var hint prose.Text = "don't restore it: copy it again from where it was saved, or use another backup"
 	switch {
+	case errors.Is(err, storage.ErrInUse):
+		return console.UsageError("to save that member, use `etcdops backup FILE`", "%s: %w", path, err)
 	case !errors.As(err, new(storage.DamagedError)):
 		err = &fs.PathError{Op: "read", Path: path, Err: err}
 		return console.Fail(console.ExitFailed, err, datadir.Hint(err, path))

@@ -120,11 +120,7 @@ func loginFailure(err error, hint prose.Text) error {
 
 // finish gives a verified file its name, deletes the backups that it replaces, and prints the result.
 func finish(c *console.Console, to *Destination, temp *os.File, result *Result, saved newBackup, format string) error {
-	older, err := to.older(saved.cluster)
-	if err != nil {
-		return fileFailure(err, to, "nothing was saved")
-	}
-	outcome := decide(saved, to.file, older, to.keep)
+	outcome := decide(saved, to.place)
 	if err := to.name(temp, outcome.name); err != nil {
 		return fileFailure(err, to, "nothing was saved")
 	}

@@ -15,7 +15,6 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover/datadir"
-	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/promote/recovery/storage"
 )
@@ -25,15 +24,15 @@ const tempPrefix = ".etcdops-unfinished-"
 
 // Destination is where a backup goes.
 type Destination struct {
-	dir   *datadir.Dir
-	shown string // the directory, as the operator has typed it
-	file  string // the name that the operator has chosen; "" if the path is a directory
-	keep  int    // see decide
+	place
+	dir       *datadir.Dir
+	shown     string   // the directory, as the operator has typed it
+	leftovers []string // the temporary files of other backups, which may still run
 }
 
 // Open checks the path of a backup, which is a file or a directory, and --keep, which may be 0. It changes nothing.
 func Open(path string, keep int) (*Destination, error) {
-	d := &Destination{shown: path, keep: keep}
+	d := &Destination{shown: path, place: place{keep: keep}}
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		d.shown, d.file = filepath.Split(path)
 	}
@@ -45,15 +44,59 @@ func Open(path string, keep int) (*Destination, error) {
 			"--keep needs a directory, and %s isn't one", path)
 	}
 
-	dir, err := datadir.Open(d.shown)
-	if errors.Is(err, fs.ErrNotExist) { // perhaps a disk isn't mounted
+	var err error
+	if d.dir, err = datadir.Open(d.shown); errors.Is(err, fs.ErrNotExist) { // perhaps a disk isn't mounted
 		return nil, console.UsageError(prose.F("to create it: `mkdir -p %s`", console.Quote(d.shown)), "the directory %s doesn't exist", d.shown)
 	}
-	if err = cmp.Or(err, datadir.CheckWritable(cmp.Or(d.shown, "."))); err != nil {
+	if err == nil {
+		err = cmp.Or(datadir.CheckWritable(d.dir.Path(".")), d.list())
+	}
+	if err != nil {
 		return nil, console.UsageError(datadir.Hint(err, path), "%w", err)
 	}
-	d.dir = dir
 	return d, nil
+}
+
+// list reads the directory. That comes before the member is asked, because a backup that ends later may well have a higher revision.
+func (d *Destination) list() error {
+	names, err := d.dir.Names()
+	for _, name := range names {
+		info, statErr := d.dir.Lstat(name)
+		if statErr != nil || !info.Mode().IsRegular() {
+			continue
+		}
+
+		if b, isStandard := parseName(name, info.ModTime()); isStandard {
+			d.standard = append(d.standard, b)
+		}
+		switch {
+		case strings.HasPrefix(name, tempPrefix):
+			d.leftovers = append(d.leftovers, name)
+		case name == d.file:
+			d.existing = []oldBackup{{name: name, written: info.ModTime()}}
+			d.existing[0].revision, err = revisionOf(d.dir.Path(name))
+		}
+	}
+	return err
+}
+
+// revisionOf returns oldBackup.revision. It fails if the file can't be read, because that may be the better backup.
+func revisionOf(path string) (int64, error) {
+	//nolint:forbidigo // it only reads; package datadir refuses files with hard links, which tools that rotate backups make
+	file, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+
+	revision, err := storage.SnapshotRevision(file)
+	switch {
+	case errors.Is(err, storage.ErrNoSnapshot):
+		return notSnapshot, nil
+	case err != nil && !errors.As(err, new(storage.DamagedError)):
+		return 0, &fs.PathError{Op: "read", Path: path, Err: err}
+	}
+	return revision, nil
 }
 
 // Close closes the directory.
@@ -64,13 +107,11 @@ func (d *Destination) path(name string) string { return filepath.Join(d.shown, n
 
 // create returns a temporary file, if there is room for about size bytes. etcd may use the same disk, and exits if that fills up.
 func (d *Destination) create(size int64) (*os.File, error) {
-	names, err := d.dir.Names()
-	if err != nil {
-		return nil, err
-	}
-	for _, name := range names {
-		if strings.HasPrefix(name, tempPrefix) {
-			d.discardIfAbandoned(name)
+	for _, name := range d.leftovers {
+		if file, err := d.dir.Lock(name); err == nil { // its backup was killed
+			d.discard(file)
+		} else {
+			_ = file.Close() // nil is allowed
 		}
 	}
 
@@ -81,16 +122,6 @@ func (d *Destination) create(size int64) (*os.File, error) {
 		}
 	}
 	return d.dir.Lock(tempPrefix + rand.Text())
-}
-
-// discardIfAbandoned deletes the temporary file of a backup that was killed.
-func (d *Destination) discardIfAbandoned(name string) {
-	file, err := d.dir.Lock(name)
-	if err == nil {
-		d.discard(file)
-	} else {
-		_ = file.Close() // nil is allowed
-	}
 }
 
 // discard closes a temporary file, and deletes it unless it has got its name.
@@ -104,37 +135,4 @@ func (d *Destination) name(temp *os.File, name string) error {
 		return err
 	}
 	return d.dir.Sync()
-}
-
-// older returns the file that the operator has named, if it exists, or else a cluster's backups in the directory.
-func (d *Destination) older(cluster member.ClusterID) (backups []oldBackup, _ error) {
-	if d.file != "" {
-		return d.olderFile()
-	}
-	names, err := d.dir.Names()
-	for _, name := range names {
-		b, isOurs := parseName(name, cluster)
-		if info, err := d.dir.Lstat(name); isOurs && err == nil && info.Mode().IsRegular() {
-			backups = append(backups, b)
-		}
-	}
-	return backups, err
-}
-
-// olderFile fails if the file can't be read, because it may be the better backup.
-func (d *Destination) olderFile() ([]oldBackup, error) {
-	//nolint:forbidigo // it only reads; package datadir refuses files with hard links, which tools that rotate backups make
-	file, err := os.OpenFile(d.dir.Path(d.file), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	defer file.Close()
-
-	revision, err := storage.SnapshotRevision(file)
-	if err != nil && !errors.As(err, new(storage.DamagedError)) {
-		return nil, &fs.PathError{Op: "read", Path: file.Name(), Err: err}
-	}
-	return []oldBackup{{name: d.file, revision: revision}}, nil
 }

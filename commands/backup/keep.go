@@ -12,6 +12,15 @@ import (
 	"etcdops/discover/prose"
 )
 
+// The marks at the end of a name, for a backup that may be worse than the older ones. Names are stored, so these never change.
+const (
+	doubtful = "-doubtful" // see doubtAbout
+	behind   = "-behind"   // the revision has gone back since an older backup
+)
+
+// notSnapshot is the revision of a file that has other content.
+const notSnapshot = -1
+
 // newBackup is a verified snapshot that has no name yet.
 type newBackup struct {
 	cluster  member.ClusterID
@@ -20,11 +29,21 @@ type newBackup struct {
 	doubt    string // see doubtAbout
 }
 
-// oldBackup is a file that the new backup may replace.
+// oldBackup is a file that was there before the new backup began.
 type oldBackup struct {
-	name       string
-	revision   int64 // 0 if it is no snapshot, or is damaged
-	isDoubtful bool
+	name     string
+	written  time.Time
+	revision int64  // 0 if it is empty or damaged
+	cluster  string // these two are only known from a standard name
+	mark     string
+}
+
+// place is what the operator has asked for, and what the directory has.
+type place struct {
+	file     string      // the name that the operator has chosen; "" if the path is a directory
+	existing []oldBackup // the file with that name, if there is one
+	standard []oldBackup // the files with a standard name, of any cluster
+	keep     int         // how many backups remain; 0 = all
 }
 
 // outcome says what to do with the files.
@@ -36,58 +55,71 @@ type outcome struct {
 	hint      prose.Text
 }
 
-// decide says what happens to the older backups, of which keep remain; 0 = all. If the operator has named a file, older
-// has at most that one. Otherwise, file is "", and older has the cluster's backups in the directory.
-func decide(saved newBackup, file string, older []oldBackup, keep int) outcome {
-	slices.SortFunc(older, func(a, b oldBackup) int { // the best first
+// decide names the new backup, and says what happens to the older ones.
+func decide(saved newBackup, p place) outcome {
+	ours := slices.DeleteFunc(slices.Clone(p.standard), func(b oldBackup) bool { return b.cluster != saved.cluster.String() })
+	slices.SortFunc(ours, func(a, b oldBackup) int { // the best first
 		return cmp.Or(cmp.Compare(b.revision, a.revision), cmp.Compare(b.name, a.name))
 	})
-
-	name := saved.standardName()
-	switch {
-	case len(older) > 0 && older[0].revision > saved.revision:
-		return outcome{
-			name:      name,
-			objection: fmt.Sprintf("the new backup replaces nothing, because %s has a higher revision, %d", older[0].name, older[0].revision),
-			hint:      "if the cluster has lost its data, see `etcdops help restore`; if its data is right, move the backups with a higher revision away",
-		}
-	case saved.doubt != "" && file != "" && len(older) > 0:
-		return outcome{name: name, objection: file + " isn't replaced, because the new backup may be worse", hint: "see what to do with: `etcdops members`"}
-	case saved.doubt != "", file != "", keep == 0:
-		return outcome{name: cmp.Or(file, name)}
+	atRisk := ours
+	if p.file != "" {
+		atRisk = p.existing
 	}
 
-	// Doubtful backups don't count, so that they can't push the last good one out.
+	name := saved.standardName("")
+	switch n := slices.IndexFunc(atRisk, func(b oldBackup) bool { return b.isAheadOf(saved, ours) }); {
+	case n >= 0:
+		return outcome{
+			name:      saved.standardName(behind),
+			objection: fmt.Sprintf("the revision has gone back from %d in %s, so no backup is replaced", atRisk[n].revision, atRisk[n].name),
+			hint:      "if the cluster has lost its data, see `etcdops help restore`; if its data is right, move the backups from before away",
+		}
+	case len(p.existing) > 0 && p.existing[0].revision == notSnapshot:
+		return outcome{name: name, objection: p.file + " isn't replaced, because it isn't a snapshot", hint: "delete it, or name another file"}
+	case len(p.existing) > 0 && saved.doubt != "":
+		return outcome{name: name, objection: p.file + " isn't replaced, because the new backup may be worse", hint: "see what to do with: `etcdops members`"}
+	case saved.doubt != "", p.file != "", p.keep == 0:
+		return outcome{name: cmp.Or(p.file, name)}
+	}
+
+	// Marked backups don't count, so that they can't push the last good one out.
 	result, kept := outcome{name: name}, 1
-	for _, b := range older {
+	for _, b := range ours {
 		switch {
 		case b.name == name: // it was saved in the same second, at the same revision
-		case kept >= keep:
+		case kept >= p.keep:
 			result.expired = append(result.expired, b.name)
-		case !b.isDoubtful:
+		case b.mark == "":
 			kept++
 		}
 	}
 	return result
 }
 
-// standardName returns the name of a backup in a directory. These names are stored, so namePattern must always match them.
-func (b newBackup) standardName() string {
-	name := fmt.Sprintf("etcd-%s-%s-%d", b.cluster, b.began.UTC().Format("20060102T150405Z"), b.revision)
-	if b.doubt != "" {
-		name += "-doubtful"
-	}
-	return name + ".db"
+// isAheadOf reports whether the cluster has had a lower revision since this backup. A cluster that has lost its data
+// catches up with new writes, so the backups that have seen the lower revision count too.
+func (b oldBackup) isAheadOf(saved newBackup, others []oldBackup) bool {
+	return b.revision > saved.revision || slices.ContainsFunc(others, func(later oldBackup) bool {
+		return later.mark == behind && later.written.After(b.written) && later.revision < b.revision
+	})
 }
 
-var namePattern = regexp.MustCompile(`^etcd-([0-9a-f]+)-\d{8}T\d{6}Z-(\d{1,18})(-doubtful)?\.db$`)
+// standardName returns the name of a backup in a directory. A doubt replaces the mark, because the member may only lag.
+func (b newBackup) standardName(mark string) string {
+	if b.doubt != "" {
+		mark = doubtful
+	}
+	return fmt.Sprintf("etcd-%s-%s-%d%s.db", b.cluster, b.began.UTC().Format("20060102T150405Z"), b.revision, mark)
+}
 
-// parseName reports whether a name is that of one of a cluster's backups.
-func parseName(name string, cluster member.ClusterID) (_ oldBackup, isOurs bool) {
-	match := namePattern.FindStringSubmatch(name)
-	if match == nil || match[1] != cluster.String() {
+var standardName = regexp.MustCompile(`^etcd-([0-9a-f]+)-\d{8}T\d{6}Z-(\d{1,18})(` + doubtful + `|` + behind + `)?\.db$`)
+
+// parseName reads a standard name.
+func parseName(name string, written time.Time) (_ oldBackup, isStandard bool) {
+	match := standardName.FindStringSubmatch(name)
+	if match == nil {
 		return oldBackup{}, false
 	}
 	revision, _ := strconv.ParseInt(match[2], 10, 64) // the pattern only lets numbers pass
-	return oldBackup{name: name, revision: revision, isDoubtful: match[3] != ""}, true
+	return oldBackup{name: name, written: written, revision: revision, cluster: match[1], mark: match[3]}, true
 }

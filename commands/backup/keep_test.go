@@ -2,66 +2,80 @@ package backup
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
-
-	"etcdops/discover/member"
 )
 
-const (
-	cluster  member.ClusterID = 0x0f0216a79109344e
-	newName                   = "etcd-0f0216a79109344e-20270105T020000Z-50.db"
-	doubtful                  = "etcd-0f0216a79109344e-20270105T020000Z-50-doubtful.db"
-)
+// nameOf expands "HOUR-REVISION[-MARK]" to a standard name.
+func nameOf(short string) string {
+	hour, rest, isShort := strings.Cut(short, "-")
+	if !isShort {
+		return short
+	}
+	return "etcd-0f0216a79109344e-20270105T0" + hour + "0000Z-" + rest + ".db"
+}
 
+func at(hour int) time.Time { return time.Date(2027, 1, 5, hour, 0, 0, 0, time.UTC) }
+
+// The new backup is from 9 o'clock, and has revision 50. The file f, if it exists, is from 2 o'clock.
 func TestDecide(t *testing.T) {
-	began := time.Date(2027, 1, 5, 3, 0, 0, 0, time.FixedZone("", 3600))
-	three := []oldBackup{{"b", 40, false}, {"a", 9, false}, {"c", 40, false}}
+	const three = "2-40 1-9 3-40"
+	f := func(revision int64) []oldBackup { return []oldBackup{{name: "f", written: at(2), revision: revision}} }
 	for name, test := range map[string]struct {
-		file, doubt string
-		older       []oldBackup
-		keep        int
+		place        place
+		older, doubt string
 
-		want    string
-		expired []string
-		fails   bool
+		want, expired string
+		fails         bool
 	}{
-		"a new file":                     {file: "f", want: "f"},
-		"an older file":                  {file: "f", older: []oldBackup{{"f", 49, false}}, want: "f"},
-		"an idle cluster":                {file: "f", older: []oldBackup{{"f", 50, false}}, want: "f"},
-		"a damaged file":                 {file: "f", older: []oldBackup{{"f", 0, false}}, want: "f"},
-		"a better file":                  {file: "f", older: []oldBackup{{"f", 51, false}}, want: newName, fails: true},
-		"a doubt, and a new file":        {file: "f", doubt: "no quorum", want: "f"},
-		"a doubt, and an older file":     {file: "f", doubt: "no quorum", older: []oldBackup{{"f", 9, false}}, want: doubtful, fails: true},
-		"a directory":                    {older: three, want: newName},
-		"keep 1":                         {older: three, keep: 1, want: newName, expired: []string{"c", "b", "a"}},
-		"keep 2":                         {older: three, keep: 2, want: newName, expired: []string{"b", "a"}},
-		"keep more than there are":       {older: three, keep: 9, want: newName},
-		"twice in a second":              {older: []oldBackup{{newName, 50, false}, {"a", 9, false}}, keep: 1, want: newName, expired: []string{"a"}},
-		"a doubt deletes nothing":        {older: three, keep: 1, doubt: "no quorum", want: doubtful},
-		"doubtful ones don't count":      {older: []oldBackup{{"d", 40, true}, {"c", 30, false}, {"b", 20, true}, {"a", 9, false}}, keep: 2, want: newName, expired: []string{"b", "a"}},
-		"nor does a revision that falls": {older: []oldBackup{{"a", 9, false}, {"b", 51, false}}, keep: 1, want: newName, fails: true},
+		"a new file":                 {place: place{file: "f"}, older: "1-99", want: "f"},
+		"an older file":              {place: place{file: "f", existing: f(49)}, want: "f"},
+		"an idle cluster":            {place: place{file: "f", existing: f(50)}, want: "f"},
+		"a damaged file":             {place: place{file: "f", existing: f(0)}, want: "f"},
+		"another kind of file":       {place: place{file: "f", existing: f(notSnapshot)}, want: "9-50", fails: true},
+		"a better file":              {place: place{file: "f", existing: f(51)}, want: "9-50-behind", fails: true},
+		"a file from before a loss":  {place: place{file: "f", existing: f(30)}, older: "3-1-behind", want: "9-50-behind", fails: true},
+		"a file from after a loss":   {place: place{file: "f", existing: f(30)}, older: "1-1-behind", want: "f"},
+		"a doubt, and a new file":    {place: place{file: "f"}, doubt: "no quorum", want: "f"},
+		"a doubt, and an older file": {place: place{file: "f", existing: f(9)}, doubt: "no quorum", want: "9-50-doubtful", fails: true},
+
+		"a directory":                {older: three, want: "9-50"},
+		"keep 1":                     {place: place{keep: 1}, older: three, want: "9-50", expired: "3-40 2-40 1-9"},
+		"keep 2":                     {place: place{keep: 2}, older: three, want: "9-50", expired: "2-40 1-9"},
+		"keep more than there are":   {place: place{keep: 9}, older: three, want: "9-50"},
+		"twice in a second":          {place: place{keep: 1}, older: "9-50 1-9", want: "9-50", expired: "1-9"},
+		"two machines with a timer":  {place: place{keep: 2}, older: "1-41 2-40", want: "9-50", expired: "2-40"},
+		"a doubt deletes nothing":    {place: place{keep: 1}, older: three, doubt: "no quorum", want: "9-50-doubtful"},
+		"marked backups don't count": {place: place{keep: 2}, older: "4-40-doubtful 3-30 2-20-doubtful 1-9", want: "9-50", expired: "2-20-doubtful 1-9"},
+		"a survivor that lags":       {place: place{keep: 1}, older: "1-51", doubt: "no quorum", want: "9-50-doubtful", fails: true},
+		"the revision has gone back": {place: place{keep: 1}, older: "1-9 2-51", want: "9-50-behind", fails: true},
+		"and has caught up":          {place: place{keep: 1}, older: "1-30 2-1-behind", want: "9-50-behind", fails: true},
+		"the earlier ones are moved": {place: place{keep: 1}, older: "2-1-behind 3-35-behind 4-40", want: "9-50", expired: "4-40 3-35-behind 2-1-behind"},
 	} {
-		got := decide(newBackup{cluster, began, 50, test.doubt}, test.file, slices.Clone(test.older), test.keep)
-		if got.name != test.want || !slices.Equal(got.expired, test.expired) || (got.objection != "") != test.fails {
+		p := test.place
+		p.standard = []oldBackup{{name: "another cluster's", cluster: "1f0216a79109344e", revision: 99}}
+		for short := range strings.FieldsSeq(test.older) {
+			b, _ := parseName(nameOf(short), at(int(short[0]-'0')))
+			p.standard = append(p.standard, b)
+		}
+		var expired []string
+		for short := range strings.FieldsSeq(test.expired) {
+			expired = append(expired, nameOf(short))
+		}
+
+		got := decide(newBackup{0x0f0216a79109344e, at(9).In(time.FixedZone("", 3600)), 50, test.doubt}, p)
+		if got.name != nameOf(test.want) || !slices.Equal(got.expired, expired) || (got.objection != "") != test.fails {
 			t.Errorf("%s: got %+v", name, got)
 		}
 	}
 }
 
-func TestParseName(t *testing.T) {
-	if b, isOurs := parseName(newName, cluster); !isOurs || b.revision != 50 {
-		t.Errorf("got %+v, %v", b, isOurs)
-	}
-	if b, isOurs := parseName(doubtful, cluster); !isOurs || !b.isDoubtful {
-		t.Errorf("got %+v, %v", b, isOurs)
-	}
-	for _, name := range []string{
-		"backup.db", newName + ".gz", "old-" + newName, newName + "\n",
-		"etcd-1f0216a79109344e-20270105T020000Z-50.db", "etcd-0f0216a79109344e-before-upgrade-50.db",
-	} {
-		if _, isOurs := parseName(name, cluster); isOurs {
-			t.Errorf("%q counts as a backup", name)
+func TestOtherNamesAreNotStandard(t *testing.T) {
+	name := nameOf("1-50")
+	for _, other := range []string{"backup.db", name + ".gz", "old-" + name, name + "\n", nameOf("1-50-keep")} {
+		if _, isStandard := parseName(other, at(1)); isStandard {
+			t.Errorf("%q counts as a backup", other)
 		}
 	}
 }

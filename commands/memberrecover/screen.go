@@ -96,7 +96,10 @@ func (cmd *command) showRestorePlan(plan *recovery.Plan) {
 	cmd.showRows(rows)
 	cmd.Sayf("")
 	for _, obstacle := range plan.Obstacles {
-		cmd.Sayf("%s %s; %s", cmd.Err.Bad.Sprint("A real run refuses:"), obstacle.Message, obstacle.Hint)
+		cmd.Sayf("A real run would refuse now: %s.", obstacle.Message)
+	}
+	if cmd.DryRun {
+		cmd.Sayf("%s The file is intact, and fits this member's etcd. Nothing was changed.", cmd.Err.Good.Sprint("✓"))
 	}
 }
 
@@ -158,7 +161,7 @@ func (cmd *command) showRestoreSteps(ctx context.Context, plan *recovery.Plan) {
 	cmd.Sayf("Restart the programs that watch keys or log in.")
 	cmd.noteOldPeerURL(ctx, plan.Member)
 	if len(plan.Removed) > 0 {
-		cmd.Sayf("Move the other members' data aside, or they will restart as the old cluster. Then add them again: see `etcdops help restore`")
+		cmd.Sayf("Don't restore the other members, and keep them off, also after a boot. Let them join without their data: see step 6 of `etcdops help restore`")
 	}
 }
 

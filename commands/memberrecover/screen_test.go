@@ -44,6 +44,7 @@ func TestScreen(t *testing.T) {
 	plan.MembersDiffer, plan.Snapshot.Alarms = true, []string{"NOSPACE"}
 	plan.Snapshot.Members = []member.Member{{Name: "other", PeerURLs: []string{"http://10.0.1.1:2380"}}}
 	plan.Obstacles = []*recovery.RefusedError{{Problem: prose.Problem{Message: "the etcd of m1 is running", Hint: "stop it with `systemctl stop etcd`, and run this command again"}}}
+	d.DryRun = true
 	d.showPlan(plan)
 
 	const path = "../../testdata/screens/recover.txt"

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -52,7 +53,9 @@ func (d Direct) Snapshot(ctx context.Context, r Request, to io.Writer) error {
 		return remote.Explain(d.Access.Explain, err)
 	}
 	defer s.client.Close()
-	if err = s.snapshot(ctx, to); remote.IsDenied(err) {
+
+	// Older members don't translate the errors of package auth for this call (server/etcdserver/api/v3rpc/maintenance.go).
+	if err = s.snapshot(ctx, to); err != nil && (remote.IsDenied(err) || strings.HasPrefix(err.Error(), "auth: ")) {
 		return ErrNotRoot
 	}
 	return err
