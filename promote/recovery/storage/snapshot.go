@@ -16,11 +16,10 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
 	"go.etcd.io/etcd/server/v3/storage/schema"
 	"golang.org/x/sys/unix"
-	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/encoding/protowire"
 
 	"etcdops/discover/member"
 )
@@ -191,27 +190,46 @@ type keyCounter struct {
 }
 
 func (c *keyCounter) add(key, value []byte) error {
-	var kv mvccpb.KeyValue
-	if err := proto.Unmarshal(value, &kv); err != nil {
+	name, version, err := readKeyValue(value)
+	if err != nil {
 		return err
 	}
 	revision, isDeletion := mvcc.BytesToRev(key).Main, mvcc.IsTombstone(key)
 
 	switch {
-	case len(kv.Key) == 0: // see raiseRevision
+	case len(name) == 0: // see raiseRevision
 	case revision > c.compaction.scheduled && isDeletion: // the history is complete here, so each creation and deletion counts
 		c.keys--
 	case revision > c.compaction.scheduled:
-		if kv.Version == 1 {
+		if version == 1 {
 			c.keys++
 		}
-	case !c.seen[string(kv.Key)]: // this is the key's state at the time of the compaction
+	case !c.seen[string(name)]: // this is the key's state at the time of the compaction
 		if !isDeletion {
 			c.keys++
 		}
 		if revision > c.compaction.finished { // the key may still have older records
-			c.seen[string(kv.Key)] = true
+			c.seen[string(name)] = true
 		}
 	}
 	return nil
+}
+
+// readKeyValue returns two fields of an mvccpb.KeyValue. proto.Unmarshal would also copy the value, which is most of the file.
+func readKeyValue(message []byte) (key []byte, version uint64, _ error) {
+	const keyField, versionField = 1, 4
+	for len(message) > 0 {
+		number, _, size := protowire.ConsumeField(message)
+		if size < 0 {
+			return nil, 0, protowire.ParseError(size)
+		}
+		switch content := message[protowire.SizeTag(number):size]; number {
+		case keyField:
+			key, _ = protowire.ConsumeBytes(content)
+		case versionField:
+			version, _ = protowire.ConsumeVarint(content)
+		}
+		message = message[size:]
+	}
+	return key, version, nil
 }
