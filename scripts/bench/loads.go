@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -11,6 +12,7 @@ import (
 type workload struct {
 	name, summary string
 	run           func(ctx context.Context, l *lab, r *result) error
+	table         func(r *result) string // if set, it replaces the table with a column for each variant
 	limits        []limit
 	rounds        int           // number of measurements of each variant; 0 means 35
 	time          time.Duration // length of one measurement; 0 means 400 ms
@@ -233,7 +235,7 @@ func loads() []*workload {
 			},
 		},
 	}
-	return append(all, failoverLoads()...)
+	return slices.Concat(all, failoverLoads(), commandLoads())
 }
 
 // atFollower ends the summaries of the moderate loads.

@@ -35,6 +35,9 @@ func namespaced() map[string]func(ctx context.Context, l *lab, r *result) error 
 	for _, f := range allFailoverFaults() {
 		all[f.name] = f.measure
 	}
+	for _, s := range allSituations() {
+		all[s.load()] = s.measure
+	}
 	return all
 }
 

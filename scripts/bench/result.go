@@ -109,7 +109,11 @@ func (r *result) String() string {
 			rows[i] = append(rows[i], cell)
 		}
 	}
-	text := fmt.Sprintf("## %s\n\n%s. Rounds: %d.\n\n%s", r.name, r.summary, r.round+1, table(header, rows))
+	figures := table(header, rows)
+	if r.table != nil {
+		figures = r.table(r)
+	}
+	text := fmt.Sprintf("## %s\n\n%s. Rounds: %d.\n\n%s", r.name, r.summary, r.round+1, figures)
 	var limits [][]string
 	for _, l := range r.limits {
 		limits = append(limits, l.check(r))
