@@ -61,7 +61,7 @@ func allTimedCommands() []timedCommand {
 			theirs: clusterHealth,
 		},
 		{
-			name:   "`members --may-stop`",
+			name:   "`members` with `--may-stop`",
 			ours:   call{args: "members --may-stop m2", want: "m2 may stop", fails: map[damage]string{deadMachine: "m2 must not stop"}},
 			theirs: clusterHealth,
 		},
@@ -81,7 +81,7 @@ func allTimedCommands() []timedCommand {
 			theirs: call{args: "member list", want: "started, m3"},
 		},
 		{
-			name: "`etcdctl get`", goals: quick,
+			name: "`etcdctl` with `get`", goals: quick,
 			ours:   call{args: "etcdctl get " + siteKey, want: siteValue},
 			theirs: call{args: "get " + siteKey, want: siteValue},
 		},
@@ -95,7 +95,7 @@ func allTimedCommands() []timedCommand {
 			ours: call{args: "clients --for 100ms", want: "No requests"},
 		},
 		{
-			name: "`promote --dry-run`", only: []string{baseSituation},
+			name: "`promote` with `--dry-run`", only: []string{baseSituation},
 			ours: call{args: "proxy promote new " + ownURLs + " --etcd embedded --dry-run -- --unsafe-no-fsync", want: "from 3 to 4 members"},
 		},
 		{

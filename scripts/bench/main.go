@@ -1,22 +1,22 @@
 //go:build linux
 
-// Bench compares "etcdops proxy start" with other proxies, and with etcd without a proxy. It fails
-// if a limit isn't met. Run it in the root of the repository:
+// Bench compares "etcdops proxy start" with other proxies, and with etcd without a proxy. It compares
+// the other commands with etcdctl. It fails if a limit isn't met. Run it in the root of the repository:
 //
 //	go run ./scripts/bench [-load NAME,...] [-rounds N] [-time D] [-against COMMIT|BINARY]
 //	go run ./scripts/bench -quick -against COMMIT|BINARY [-load NAME,...] [-time D]
 //	go run ./scripts/bench >all.md    # docs/reference/benchmarks.md has the main figures
 //
-// A run of all loads takes about 90 minutes. Don't use the machine for anything else during this time.
+// A run of all loads takes about 100 minutes. Don't use the machine for anything else during this time.
 // The faults load requires strace, unshare, ip and nft, and either root or user namespaces.
 // The loads far-member, far-transfers and slow-readers require the same, with nsenter and /dev/net/tun instead of strace.
-// The failover load requires the same without strace.
+// The failover load requires the same without strace, and the commands load with nsenter instead of it.
 // The cloud-disk load requires strace.
 //
 // With -against, the only other proxy is an older etcdops, and the limit is 5 % more CPU time than it
 // uses. The loads range-10, put-10, range-100 and watch then also have the variant "listened": the
 // current proxy while "etcdops proxy requests >/dev/null" listens to it. Its limit is 15 % more CPU
-// time. The command's own CPU time is reported, but has no limit. The loads failover, far-transfers, slow-readers,
+// time. The command's own CPU time is reported, but has no limit. The loads commands, failover, far-transfers, slow-readers,
 // lone-write and write-150 keep their variants and limits, and only add the older etcdops. The loads put-large, list, json-range, json-put and
 // v2-get keep the gateway and HAProxy.
 //

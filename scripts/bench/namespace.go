@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// faultVariable is set in a copy of this program that measures one fault, or a far
-	// member. Its value is a key of namespaced. The copy runs in network and mount namespaces of its
-	// own, so its links, its firewall rules and its name server don't affect the machine.
+	// faultVariable is set in a copy of this program that measures one fault, a far member, or the
+	// commands in one situation. Its value is a key of namespaced. The copy runs in network and mount
+	// namespaces of its own, so its links, its firewall rules and its name server don't affect the machine.
 	faultVariable = "BENCH_FAULT"
 	// figureFormat is a line of the file NAME.figures, which the copy writes: variant, metric, value.
 	figureFormat = "%q %q %g\n"

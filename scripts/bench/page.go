@@ -78,5 +78,7 @@ more than 10 % of the machine's CPU time, the results are not reliable.
   between writes. Its stall is its longest time without a successful write. The election lasts from the
   fault until another member knows a new leader. Here, HAProxy is in TCP mode. It checks /readyz every
   second, and closes a member's connections after two failures.
+- In commands, each member has its own network namespace. The base case has three members, 1 MB of
+  data and a proxy, and the other columns are named after what differs. etcdctl is the built-in one.
 
 `
