@@ -149,7 +149,7 @@ func (c *Collector) listen(ctx context.Context, i *Inspector, list member.List, 
 func (c *Collector) read(ctx context.Context, i *Inspector, rows Rows, forHeartbeats bool) {
 	began, asked := time.Now(), slices.Clone(rows)
 	i.readPeerCertificates(ctx, rows)
-	leader := i.readLinks(ctx, rows, forHeartbeats)
+	leader := i.readLinks(ctx, rows, forHeartbeats, c.knowsHiddenLoss())
 	i.findPeerTLS(ctx, rows)
 	if ctx.Err() != nil {
 		return

@@ -20,6 +20,10 @@ const (
 	beat      = 5 * time.Second / 3   // the time between two heartbeats, with the default --raft-read-timeout
 	beatSlack = 60 * time.Millisecond // the allowance for heartbeats that arrive late
 
+	// disproofSpan is the time between two readings that shows a dead link in a cluster of any size. It is just above a
+	// whole number of beats, because hearsTooFew can only expect those.
+	disproofSpan = 4*beat + beatSlack
+
 	streamsPerLink = 2 // each stream has its own heartbeats
 
 	heartbeatSender member.MemberID = 0 // etcd counts the heartbeats of all links as bytes from this ID
@@ -40,6 +44,7 @@ func readingInterval(took time.Duration) time.Duration {
 // proof stays unconfirmed, because more readings may prove it. After that, it is down or silent.
 func (l *listener) heard(m *Row, inGracePeriod bool) []Link {
 	links := l.reported(m)
+	inGracePeriod = inGracePeriod && !l.isConclusive(m)
 	if beatSizes[MinorOf(m.Version)] == 0 || (!inGracePeriod && l.beatsSlowly()) {
 		m.Uncounted = true
 		return links
@@ -57,6 +62,21 @@ func (l *listener) heard(m *Row, inGracePeriod bool) []Link {
 		}
 	}
 	return links
+}
+
+// isConclusive reports whether a member's count has proved or disproved all that countHeartbeats asks after the grace
+// period, so that more readings wouldn't change its links.
+func (l *listener) isConclusive(m *Row) bool {
+	first, last, isKnown := l.span(m.ID)
+	if !isKnown || last.asked.Sub(first.answered) < disproofSpan || l.beatsSlowly() {
+		return false
+	}
+
+	isDecided := func(senders Rows) bool {
+		return len(senders) == 0 || l.hearsAll(m, senders) || l.hearsTooFew(m, senders)
+	}
+	senders := l.senders(m, false)
+	return isDecided(senders) && isDecided(slices.Concat(senders, l.reportedLost(m).Without(senders...)))
 }
 
 // heartbeatCount is what the number of heartbeats at one member shows about the other members.
@@ -251,6 +271,16 @@ func (l *listener) hearsAll(m *Row, senders Rows) bool {
 		}
 	}
 	return false
+}
+
+// hearsTooFew reports whether, since its first reading, a member has received fewer heartbeats than must arrive if no
+// sender is silent.
+func (l *listener) hearsTooFew(m *Row, senders Rows) bool {
+	first, last, _ := l.span(m.ID)
+	fromAll, fromSmallest := bytesPerBeat(m, senders)
+	beats := float64((last.asked.Sub(first.answered) - beatSlack) / beat)
+	received := last.Received(heartbeatSender) - first.Received(heartbeatSender)
+	return received < beats*fromAll-fromSmallest // one heartbeat may be very late
 }
 
 // readingsOnlyOf returns those of a member's readings at which no link but the senders' may have brought heartbeats.

@@ -193,12 +193,38 @@ func TestHeartbeats(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					c := test.cluster()
 					rows := c.start(t, rand.New(rand.NewPCG(seed, 0)))
-					new(Inspector).readLinks(t.Context(), rows, true)
+					new(Inspector).readLinks(t.Context(), rows, true, false)
 					if got, took := notUp(rows), time.Since(c.began); got != test.want || took > settleTime+beat+time.Second {
 						t.Errorf("got %q after %v, want %q", got, took, test.want)
 					}
 				})
 			})
+		}
+	}
+}
+
+// Four beats show a dead link, whether etcd reports it or not, so it costs no more time than the proof of the other
+// links. A link that etcd wrongly reports as lost still gets all the time that its proof needs. The clock is fake.
+func TestDeadLinkIsFoundInFourBeats(t *testing.T) {
+	for size, wantQuick := range map[int]int{3: 20, 5: 10, 7: 5} { // at up to 300 ms for a reading, more links take longer to prove
+		for want, fault := range map[string][3][]string{"13 down": {{"13"}, nil, nil}, "12 down": {nil, {"12"}, nil}, "": {nil, nil, {"13"}}} {
+			quick := 0
+			for seed := range uint64(20) {
+				synctest.Test(t, func(t *testing.T) {
+					c := &beatingCluster{versions: slices.Repeat([]string{"3.6"}, size), oneWay: fault[0], silent: fault[1], stuck: fault[2]}
+					rows := c.start(t, rand.New(rand.NewPCG(seed, 0)))
+					new(Inspector).readLinks(t.Context(), rows, true, c.silent != nil)
+					if got := notUp(rows); got != want {
+						t.Errorf("%d members, seed %d: got %q, want %q", size, seed, got, want)
+					}
+					if time.Since(c.began) < 8*time.Second {
+						quick++
+					}
+				})
+			}
+			if quick < wantQuick {
+				t.Errorf("%d members, %q: %d of 20 counts have ended within 8 s, want %d", size, want, quick, wantQuick)
+			}
 		}
 	}
 }

@@ -16,8 +16,8 @@ import (
 const (
 	// settleTime is how long after a member's start a link may be down for no other reason.
 	settleTime = 15 * time.Second
-	// silenceTime is how long to wait for the heartbeats of a link that etcd reports as up. The proof takes longer
-	// in a large cluster.
+	// silenceTime is how long to wait for a link's heartbeats while their count is inconclusive. The proof takes
+	// longer in a large cluster.
 	silenceTime = 10 * time.Second
 	// minReadings is how often the metrics are read before the links may count as settled.
 	minReadings = 3
@@ -43,17 +43,20 @@ type listener struct {
 }
 
 // readLinks sets the links of the rows, and what else only the metrics have. It reads them once or, with
-// forHeartbeats, until all links between serving members are confirmed or down. It returns the leader, or nil.
-func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats bool) (leader *Row) {
+// forHeartbeats, until all links between serving members are confirmed or down. expectsLoss means that an earlier count
+// has found a dead link. It returns the leader, or nil.
+func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats, expectsLoss bool) (leader *Row) {
 	l := &listener{rows: rows, readings: map[member.MemberID][]reading{}}
 	forHeartbeats = forHeartbeats && len(rows.Serving()) > 1 && rows[0].ID != 0 // without IDs, the metrics only show who leads
 	gracePeriod := max(silenceTime, time.Duration(len(rows)+2)*beat)            // each member makes the proof one beat longer
 	gracePeriod = min(gracePeriod, settleTime)
 
 	began := time.Now()
+	var firstAnswered time.Time
 	for count := 1; ctx.Err() == nil; count++ {
 		asked := time.Now()
 		l.read(ctx, i, count == 1)
+		firstAnswered = cmp.Or(firstAnswered, time.Now())
 		if !forHeartbeats {
 			l.setLinks(l.reported)
 			break
@@ -67,10 +70,14 @@ func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats bool
 		if count >= minReadings && (l.isSettled() || time.Since(began) >= settleTime) {
 			break
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(time.Until(asked.Add(readingInterval(time.Since(asked))))):
+
+		// The usual interval is best for proving that a link is up. If one is probably dead, a reading that would come
+		// just too early to show that is put off.
+		next, disproof := asked.Add(readingInterval(time.Since(asked))), firstAnswered.Add(disproofSpan)
+		if (expectsLoss || rows.hasReportedLoss()) && next.Before(disproof) && disproof.Sub(next) < beat/2 {
+			next = disproof
 		}
+		_ = clock.Sleep(ctx, time.Until(next))
 	}
 	return l.finish(ctx, i)
 }

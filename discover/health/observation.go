@@ -41,7 +41,8 @@ type Observation struct {
 	// etcd get into this state after a learner's peer URL was changed (etcd-io/etcd#21694).
 	NotVoting bool `json:"not_voting,omitempty"`
 
-	hidesLoss bool // it reports a link as up that its heartbeats have shown to be dead
+	isPeerAsked bool // readPeerCertificates has asked its peer port
+	hidesLoss   bool // it reports a link as up that its heartbeats have shown to be dead
 }
 
 // Link is a member's connection to the peer URL of another member.

@@ -135,11 +135,13 @@ func (r *Row) addPeerAnswer(a peerAnswer, cluster member.ClusterID) {
 	}
 }
 
-// readPeerCertificates sets the peer certificates of the members that have answered. The others already have theirs.
+// readPeerCertificates sets the peer certificates of the members that have answered, once for each row. The others
+// already have theirs.
 func (i *Inspector) readPeerCertificates(ctx context.Context, rows Rows) {
 	var all sync.WaitGroup
 	for n := range rows {
-		if row := &rows[n]; row.Answers() {
+		if row := &rows[n]; row.Answers() && !row.isPeerAsked {
+			row.isPeerAsked = true
 			all.Go(func() {
 				a := i.askPeerPort(ctx, securePeerURLs(row.PeerURLs))
 				row.PeerCertificate, row.PeerNoTLS = a.Certificate, a.NoTLS

@@ -67,7 +67,7 @@ func TestLeaderBesideBorrowedHeartbeats(t *testing.T) {
 			t.Run(fmt.Sprint(name, seed), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					rows := cluster().start(t, rand.New(rand.NewPCG(seed, 0)))
-					new(Inspector).readLinks(t.Context(), rows, true)
+					new(Inspector).readLinks(t.Context(), rows, true, false)
 					v := Judge(Evidence{Depth: DepthHeartbeats, Members: rows})
 					if stop := v.MayRestart(rows[0]); stop.Code != LinksUnknown {
 						t.Errorf("%+v; not up: %s", stop, notUp(rows))
