@@ -66,7 +66,9 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 	if err != nil {
 		return err
 	}
+	end := env.Await("looking for that cluster")
 	answer, err := proxy.Client().AcceptCluster(ctx, id)
+	end()
 	var refused *control.RefusedError
 	switch {
 	case errors.As(err, &refused):

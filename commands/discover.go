@@ -98,7 +98,9 @@ func checkSettings(ctx context.Context, env *Env, c *cli.Context) error {
 		return console.UsageError(datadir.Hint(os.ErrPermission, file.Text), "%s: the service's user can't read %s", file.Where, file.Text)
 	}
 
+	end := env.Await("checking the settings against the members")
 	checked, err := agent.Check(ctx, conf, env.Environ)
+	end()
 	if err != nil {
 		return err
 	}
@@ -165,7 +167,9 @@ func becomeServiceUser(conf *config.Config) (err error) {
 }
 
 func showSearch(ctx context.Context, env *Env, c *cli.Context, t *lookup.Target, isAccessChecked bool) error {
+	end := env.Await("asking the sources and the members")
 	d, err := t.Discover(ctx)
+	end()
 	if err != nil {
 		return err
 	}

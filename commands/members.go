@@ -96,6 +96,8 @@ func readMembersOptions(ctx context.Context, env *Env, c *cli.Context) (_ *membe
 		opts.Depth = health.DepthHeartbeats
 	case opts.Check: // probes run --check with short timeouts, so it only waits if etcd reports a lost link
 		opts.Depth = health.DepthFreshLinks
+	default:
+		opts.IsQuick = true
 	}
 
 	opts.Login, err = lookup.Login(ctx, &env.Console, c.String("user"), c.String("password-file"))
@@ -109,7 +111,10 @@ func runProxyMembers(ctx context.Context, env *Env, t *lookup.Target, opts *memb
 	}
 
 	if opts.Check {
-		if err := answers.ProbeWrites(ctx); err != nil {
+		end := env.Await("testing a write")
+		err := answers.ProbeWrites(ctx)
+		end()
+		if err != nil {
 			return err
 		}
 	}

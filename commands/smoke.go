@@ -65,10 +65,14 @@ func runProxySmokeTest(ctx context.Context, env *Env, c *cli.Context, login remo
 		return err
 	}
 	test := smoke.Test{Access: client.Access, Prefix: c.String("prefix"), ReadOnly: c.Bool("read-only"), Expected: client.Expected}
-	r := test.Run(ctx, client.URLs...)
+	run := func() *smoke.Report {
+		defer env.Await("waiting for the answer to a test request")()
+		return test.Run(ctx, client.URLs...)
+	}
+	r := run()
 	if r.NeedsLogin() && client.TakeEtcdctlLogin(ctx) {
 		test.Access = client.Access
-		r = test.Run(ctx, client.URLs...)
+		r = run()
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()

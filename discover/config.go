@@ -83,6 +83,8 @@ type Config struct {
 	// CompareLists makes Resolve ask all members for their lists. Resolve then trusts a member that has a leader, and
 	// notices a split cluster.
 	CompareLists bool
+	// IsQuick makes Resolve end without the machines that are off or far away, if the near ones leave little doubt.
+	IsQuick bool
 
 	// BootstrapWait is how long to wait for a cluster that hasn't bootstrapped yet. A negative value
 	// means not to wait. 0 means the same if a cluster file is used, and otherwise no limit.

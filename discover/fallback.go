@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"etcdops/discover/choice"
+	"etcdops/discover/dial"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
@@ -64,6 +65,9 @@ func (r *Resolution) CheckFallbacks(ctx context.Context, inspector *health.Inspe
 		}
 	}
 
+	if near := inspector.Inspect(dial.OnlyNear(ctx), asked[count:]); len(near.Answering()) > 0 { // the usual case
+		return
+	}
 	rows := inspector.Inspect(ctx, asked)
 	if len(rows[count:].Answering()) > 0 || len(rows[:count].Answering()) == 0 {
 		return

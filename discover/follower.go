@@ -60,9 +60,9 @@ func (f *Follower) Refresh(ctx context.Context) (member.List, error) {
 
 // RefreshAll is like Refresh, for an operator who is about to act. It always compares the lists of all members
 // and of all named peers. If no peer URL can be used, as with expired certificates, it asks at the client URLs,
-// as this user if necessary.
-func (f *Follower) RefreshAll(ctx context.Context, login remote.Credentials) (member.List, error) {
-	return f.follow(ctx, choice.Known{Purpose: choice.RefreshAll}, login)
+// as this user if necessary. isQuick is as in Config.
+func (f *Follower) RefreshAll(ctx context.Context, login remote.Credentials, isQuick bool) (member.List, error) {
+	return f.follow(ctx, choice.Known{Purpose: choice.RefreshAll, IsQuick: isQuick}, login)
 }
 
 // Accept switches to another cluster if one of the last known members, or a peer from the sources,
@@ -152,9 +152,9 @@ func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (membe
 }
 
 // Foreign asks the source's URLs for other clusters, as this user if necessary. list is from LastFor. It sends no
-// request if the list has all of these URLs.
-func (f *Follower) Foreign(ctx context.Context, list member.List, login remote.Credentials) []member.Foreign {
-	known := choice.Known{Purpose: choice.Foreign, Memory: *f.last.Load()}
+// request if the list has all of these URLs. isQuick is as in Config.
+func (f *Follower) Foreign(ctx context.Context, list member.List, login remote.Credentials, isQuick bool) []member.Foreign {
+	known := choice.Known{Purpose: choice.Foreign, IsQuick: isQuick, Memory: *f.last.Load()}
 	known.List = list
 	return f.searchAs(login).run(ctx, known).Foreign
 }

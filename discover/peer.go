@@ -15,6 +15,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"etcdops/discover/choice"
+	"etcdops/discover/dial"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -62,6 +63,7 @@ func (a asker) askOne(ctx context.Context, target choice.Target) choice.Answer {
 	}
 
 	answer.IsHidden = answer.Err == nil && len(answer.Members) == 0
+	answer.IsNotNear = errors.Is(answer.Err, dial.ErrNotNear)
 	answer.IsUnexpected = a.config.Expected != nil && a.config.Expected.WhyNot(target.URL, answer.Members) != ""
 	answer.Certificate = describeCertificate(response.Certificate)
 	answer.Took = member.Milliseconds(time.Since(start))

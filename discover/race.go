@@ -11,13 +11,9 @@ import (
 	"etcdops/discover/source"
 )
 
-const (
-	// headStart is how long to wait for a peer before the next one is asked as well, unless the
-	// dial timeout is shorter. So a peer that hangs delays the result by no more than this.
-	headStart = 300 * time.Millisecond
-
-	askAllTimeout = 3 * time.Second // with Config.AskAll, the time limit for the remaining peers after the first good list
-)
+// headStart is how long to wait for a peer before the next one is asked as well, unless the
+// dial timeout is shorter. So a peer that hangs delays the result by no more than this.
+const headStart = 300 * time.Millisecond
 
 // race asks one target after another for the member list. If a target doesn't answer within its head start, the next
 // one is asked as well.
@@ -32,19 +28,14 @@ type race struct {
 	answers   chan choice.Answer
 }
 
-// continueRace replies to choice.AskInTurn. Once there is a good list, the race ends. With Config.AskAll, all remaining
-// targets are asked at once instead.
+// continueRace replies to choice.AskInTurn. Once there is a good list, the race ends.
 func (s *search) continueRace(ctx context.Context, a asker, q choice.Question) choice.Fact {
 	if s.race == nil {
 		s.race = newRace(ctx, a, q)
 	}
 
-	switch r := s.race; {
-	case q.HasList && !s.config.AskAll:
-		r.cancel()
-	case q.HasList && r.headStart > 0:
-		r.headStart = 0
-		time.AfterFunc(askAllTimeout, r.cancel)
+	if q.HasList {
+		s.race.cancel()
 	}
 
 	fact := s.race.untilNextList()

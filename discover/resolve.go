@@ -27,6 +27,8 @@ type Resolution struct {
 	// Stray is the member that answered first as a cluster of one, if the search has chosen a larger cluster that lists
 	// this member.
 	Stray *member.Member `json:"-"`
+	// IsPartial means that the search might have got more answers without Config.IsQuick.
+	IsPartial bool `json:"-"`
 
 	list      member.List
 	firstPeer string // see Precedence
@@ -82,14 +84,14 @@ type ClientURL struct {
 // peers that answered belong to another cluster, a *member.OnlyRemovedError, or a *source.WaitingError if the
 // cluster hasn't bootstrapped in time. If --initial-cluster is invalid, the error is a *prose.Problem.
 func Resolve(ctx context.Context, config Config) (*Resolution, error) {
-	known := choice.Known{Purpose: choice.Resolve, Memory: choice.Memory{Pin: choice.Pin{ID: config.ClusterID}}}
+	known := choice.Known{Purpose: choice.Resolve, IsQuick: config.IsQuick, Memory: choice.Memory{Pin: choice.Pin{ID: config.ClusterID}}}
 	if config.CompareLists {
 		known.Purpose = choice.Compare
 	}
 	s := newSearch(config)
 	chosen := s.run(ctx, known)
 
-	r := &Resolution{Sources: s.describeSources(chosen)}
+	r := &Resolution{Sources: s.describeSources(chosen), IsPartial: chosen.IsPartial}
 	err := s.errorOf(ctx, chosen)
 	if err == nil {
 		r.setList(chosen, config.Members.OnlyTLS)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"etcdops/discover/choice"
+	"etcdops/discover/dial"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -37,6 +38,7 @@ func (s *search) run(ctx context.Context, known choice.Known) choice.Choice {
 	known.PreferFile = s.config.PreferFile
 	known.AnyCluster = s.config.AnyCluster
 	known.Strict = s.config.Strict
+	known.AskAll = s.config.AskAll
 	known.UsesFallback = s.config.usesFallback()
 
 	var facts []choice.Fact
@@ -67,6 +69,9 @@ func (s *search) ask(ctx context.Context, q choice.Question) (fact choice.Fact) 
 	}
 	ctx, cancel := withTimeout(ctx, q.Timeout)
 	defer cancel()
+	if q.OnlyNear {
+		ctx = dial.OnlyNear(ctx)
+	}
 
 	switch q.Kind {
 	case choice.AskAtOnce:

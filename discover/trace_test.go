@@ -153,7 +153,7 @@ func (tr *trace) refresh(ctx context.Context, f *Follower) (list member.List, er
 
 func (tr *trace) refreshAll(ctx context.Context, f *Follower, login remote.Credentials) (list member.List, err error) {
 	tr.call("RefreshAll "+login.Name, func() []any {
-		list, err = f.RefreshAll(ctx, login)
+		list, err = f.RefreshAll(ctx, login, false)
 		return []any{list, err, f.Source(), f.Failure()}
 	})
 	return list, err
@@ -177,7 +177,7 @@ func (tr *trace) lastFor(ctx context.Context, f *Follower, login remote.Credenti
 
 func (tr *trace) foreign(ctx context.Context, f *Follower, list member.List, login remote.Credentials) (clusters []member.Foreign) {
 	tr.call("Foreign "+login.Name, func() []any {
-		clusters = f.Foreign(ctx, list, login)
+		clusters = f.Foreign(ctx, list, login, false)
 		return []any{clusters}
 	})
 	return clusters

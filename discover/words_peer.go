@@ -53,10 +53,12 @@ func (s *search) describePeer(p choice.Peer, chosen choice.Choice) PeerAnswer {
 		URL: p.URL, State: stateOf(p), Reason: s.reasonFor(p, chosen), ClusterID: p.ClusterID, Members: len(p.Listed()),
 		ServerName: p.ServerName, Certificate: p.Certificate, Took: p.Took, err: p.Err,
 	}
-	switch p.Code {
-	case choice.Failed:
+	switch {
+	case p.IsNotNear:
+		a.State, a.Reason = PeerNotAsked, "it isn't a member, and is off or far away"
+	case p.Code == choice.Failed:
 		a.explained = s.explain(p.Answer)
-	case choice.WrongScheme:
+	case p.Code == choice.WrongScheme:
 		a.explained = ErrPeerScheme
 	}
 	if a.explained != nil {

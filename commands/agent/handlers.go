@@ -110,7 +110,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	go func() { etcdAnswers <- h.promoter.EtcdAnswers(ctx) }() // ask at once, so that the time limits don't add up
 	inspector := h.follower.Inspector(r.Credentials)
 	inspector.MetricsURLs, inspector.Endpoints = r.MetricsURLs, status.Endpoints
-	evidence, list := h.collect(ctx, inspector, r.Depth)
+	evidence, list := h.collect(ctx, inspector, r)
 	report.ListAt, report.Evidence = *status.ListAt, evidence
 
 	status = h.Status() // the proxy has checked the members meanwhile, and may have a new list
@@ -146,7 +146,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	}
 	report.OwnFailure = h.failure.Load()
 
-	if ctx.Err() == nil { // otherwise, the members only seem to be unreachable
+	if ctx.Err() == nil && r.Depth != health.DepthNear { // otherwise, members may only seem to be unreachable
 		var seen member.ClusterHistory
 		if s := h.server.Load(); s != nil {
 			seen = s.Evidence()
@@ -165,9 +165,13 @@ func (h *handlers) addSearchFailure(e *health.Evidence) {
 // collect refreshes the member list and asks the members at the same time, because both are slow if members hang or are
 // far away. If the list has changed, it asks the members again. It also returns the list, and logs in to get it if
 // necessary. If the login fails, the list is unconfirmed, and the rows show why.
-func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, depth health.Depth) (health.Evidence, member.List) {
+func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, r control.MembersRequest) (health.Evidence, member.List) {
+	if r.Depth == health.DepthNear { // the list by which the proxy chooses its endpoints is good enough
+		return h.collectLast(ctx, inspector, r)
+	}
+
 	last, wait := h.follower.Last(), refreshWait
-	if depth == health.DepthHeartbeats { // counting heartbeats may take that long anyway
+	if r.Depth == health.DepthHeartbeats { // counting heartbeats may take that long anyway
 		wait *= 3
 	}
 
@@ -176,25 +180,25 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 	defer done()
 	go func() { // after an error, the last list stays
 		var err error
-		if depth == health.DepthStatus {
+		if r.Depth == health.DepthStatus {
 			_, err = h.follower.Refresh(refreshing)
 		} else {
-			_, err = h.follower.RefreshAll(refreshing, inspector.Login)
+			_, err = h.follower.RefreshAll(refreshing, inspector.Login, r.IsQuick)
 		}
 		refreshed <- err
 		done()
 	}()
 
-	evidence, list := h.collectLast(ctx, inspector, depth)
+	evidence, list := h.collectLast(ctx, inspector, r)
 	<-refreshing.Done() // the refresh has ended, or has run out of time
 	if hasChanged(last, h.follower.Last()) {
 		h.refresh(ctx) // otherwise the proxy would report on the old list
 		inspector.Endpoints = h.Status().Endpoints
-		return h.collectLast(ctx, inspector, depth)
+		return h.collectLast(ctx, inspector, r)
 	}
 
 	// At DepthStatus, only the advice for an unstarted member depends on the list's age.
-	ageMatters := depth != health.DepthStatus || len(evidence.Members.Where((*health.Row).IsOnlyAdded)) > 0
+	ageMatters := r.Depth != health.DepthStatus || len(evidence.Members.Where((*health.Row).IsOnlyAdded)) > 0
 	select {
 	case err := <-refreshed:
 		evidence.OldList = ageMatters && err != nil
@@ -204,17 +208,17 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, dep
 	return evidence, list
 }
 
-// collectLast asks the members of the last list. All machines may poll at health.DepthStatus, so at that depth it only
+// collectLast asks the members of the last list. All machines may poll at health.DepthStatus, so up to that depth it only
 // looks for other clusters if ours may be a stray member.
-func (h *handlers) collectLast(ctx context.Context, inspector *health.Inspector, depth health.Depth) (health.Evidence, member.List) {
+func (h *handlers) collectLast(ctx context.Context, inspector *health.Inspector, r control.MembersRequest) (health.Evidence, member.List) {
 	list, _ := h.follower.LastFor(ctx, inspector.Login)
 	var foreign []member.Foreign
 	var asking sync.WaitGroup
 	mayBeStray := len(list.Members) == 1 // a member that has lost its data runs as a cluster of one
-	if depth != health.DepthStatus || mayBeStray {
-		asking.Go(func() { foreign = h.follower.Foreign(ctx, list, inspector.Login) })
+	if (r.Depth != health.DepthNear && r.Depth != health.DepthStatus) || mayBeStray {
+		asking.Go(func() { foreign = h.follower.Foreign(ctx, list, inspector.Login, r.IsQuick) })
 	}
-	evidence := h.collector.Collect(ctx, inspector, list, depth)
+	evidence := h.collector.Collect(ctx, inspector, list, r.Depth)
 	asking.Wait()
 
 	inspector.AddForeign(ctx, &evidence, list.ClusterID, foreign)

@@ -40,9 +40,7 @@ func Check(ctx context.Context, c *console.Console, path, format string) error {
 
 // Verify returns an open snapshot file, if it is intact. Its errors have an exit code and a hint, and may wrap a storage.DamagedError.
 func Verify(ctx context.Context, c *console.Console, path string) (*os.File, *storage.Snapshot, error) {
-	progress := console.Progress{Console: c}
-	progress.ShowOnTerminal("checking the file")
-	defer progress.End()
+	defer c.Await("checking the file")()
 	return open(ctx, path, storage.VerifySnapshot)
 }
 

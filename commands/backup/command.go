@@ -82,7 +82,8 @@ func download(ctx context.Context, c *console.Console, file *os.File, from *heal
 	}
 
 	// The disk writes while the processor checks.
-	progress.ShowOnTerminal("checking the file")
+	progress.End()
+	defer c.Await("checking the file")()
 	synced := make(chan error, 1)
 	go func() { synced <- file.Sync() }()
 	snapshot, err := storage.VerifySnapshot(ctx, file)

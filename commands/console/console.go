@@ -25,15 +25,20 @@ type Console struct {
 	StdoutWidth, StderrWidth int     // the widths in columns; 0 if the stream isn't a terminal
 	Out, Err                 Palette // the colours of Stdout and Stderr
 
-	held *heldNotes // nil before HoldNotes
+	held *heldNotes  // nil before HoldNotes
+	line *statusLine // nil unless Stderr is a terminal
 }
 
 // New returns the console of this process.
 func New(stdin io.Reader, stdout, stderr io.Writer) Console {
-	return Console{
+	c := Console{
 		Stdin: stdin, Stdout: stdout, Stderr: stderr, Environ: os.Environ(),
 		StdinTTY: width(stdin) > 0, StdoutWidth: width(stdout), StderrWidth: width(stderr),
 	}
+	if c.StderrWidth > 0 {
+		c.line = &statusLine{terminal: stderr}
+	}
+	return c
 }
 
 // width returns the number of columns of a terminal, and 0 for anything else.

@@ -74,6 +74,7 @@ func (c *byteCounter) Write(p []byte) (int, error) {
 func (p *Progress) redraw(interval time.Duration, line func() Text) {
 	stop := make(chan struct{})
 	p.stop = stop
+	p.Console.line.setTaken(true)
 	go func() {
 		for {
 			fmt.Fprintf(p.Console.Stderr, "\r\033[K%.*s", p.Console.StderrWidth-1, line())
@@ -86,19 +87,13 @@ func (p *Progress) redraw(interval time.Duration, line func() Text) {
 	}()
 }
 
-// ShowOnTerminal is for a routine wait, which isn't worth a line in a log.
-func (p *Progress) ShowOnTerminal(text string) {
-	if p.Console.StderrWidth > 0 {
-		p.Show(text, 0)
-	}
-}
-
 // End removes the line from a terminal.
 func (p *Progress) End() {
 	p.text = ""
 	if p.stop != nil {
 		p.stop <- struct{}{}
 		p.stop = nil
+		p.Console.line.setTaken(false)
 		fmt.Fprint(p.Console.Stderr, "\r\033[K")
 	}
 }

@@ -100,6 +100,7 @@ func (c *Console) Watch(ctx context.Context, asJSON bool, attempt Attempt) error
 		began := time.Now()
 		c.StdoutWidth, c.StderrWidth = width(c.Stdout), width(c.Stderr) // the window may have been resized
 		r := c.record(ctx, attempt)
+		c.line = nil // from now on, the last result stays on the screen
 		switch {
 		case ctx.Err() != nil:
 			return Exit(ExitInterrupted)

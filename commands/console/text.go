@@ -75,6 +75,7 @@ func (s Style) Sprintf(format string, args ...any) Text {
 
 // Sayf prints Textf's result to standard error, as lines that fit the terminal.
 func (c *Console) Sayf(format string, args ...any) {
+	c.line.erase()
 	fmt.Fprintln(c.Stderr, Wrap(Textf(format, args...), c.StderrWidth))
 }
 

@@ -61,6 +61,7 @@ type MembersRequest struct {
 	remote.Credentials
 	Depth       health.Depth `json:"depth"`
 	MetricsURLs []string     `json:"metrics_urls,omitempty"` // see health.Inspector
+	IsQuick     bool         `json:"quick,omitempty"`        // see discover.Config
 }
 
 // Members is the evidence about a cluster, and how the cluster was found.

@@ -67,12 +67,12 @@ func (c *Client) Report(ctx context.Context) (*admin.Report, error) {
 }
 
 // Members makes the agent collect evidence. The user may be empty.
-func (c *Client) Members(ctx context.Context, user remote.Credentials, depth health.Depth, metricsURLs ...string) (*Members, error) {
+func (c *Client) Members(ctx context.Context, r MembersRequest) (*Members, error) {
 	route := MembersRoute
-	if depth != health.DepthStatus {
+	if r.Depth != health.DepthNear && r.Depth != health.DepthStatus {
 		route.timeout = heartbeatsTimeout
 	}
-	return route.call(ctx, c, MembersRequest{Credentials: user, Depth: depth, MetricsURLs: metricsURLs})
+	return route.call(ctx, c, r)
 }
 
 // Call implements maintenance.Caller.

@@ -22,6 +22,7 @@ import (
 // agent, or in a command that has the proxy's flags.
 func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL) (Discovery, error) {
 	sources.AskAll, sources.CompareLists, sources.BootstrapWait = true, true, BootstrapWait
+	sources.IsQuick = true
 	r, err := discover.Resolve(ctx, sources)
 	if err != nil && !errors.Is(err, discover.ErrNoCluster) {
 		return Discovery{}, err

@@ -54,7 +54,7 @@ func TestOldAgentIsRefused(t *testing.T) {
 		})
 		client, ctx := &Client{Path: Socket(serve(t, mux))}, t.Context()
 
-		_, members := client.Members(ctx, remote.Credentials{}, health.DepthStatus)
+		_, members := client.Members(ctx, MembersRequest{Depth: health.DepthStatus})
 		_, measure := client.Measure(ctx, remote.Credentials{}, time.Second)
 		_, discover := client.Discover(ctx)
 		_, accept := client.AcceptCluster(ctx, 1)
@@ -85,7 +85,7 @@ func TestHeaderForTheLastRelease(t *testing.T) {
 		fmt.Fprint(w, "{}")
 	})
 	client := &Client{Path: Socket(serve(t, mux))}
-	if _, err := client.Members(t.Context(), remote.Credentials{Name: "root", Password: "secret"}, health.DepthStatus); err != nil {
+	if _, err := client.Members(t.Context(), MembersRequest{Credentials: remote.Credentials{Name: "root", Password: "secret"}, Depth: health.DepthStatus}); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -108,7 +108,6 @@ func (r *run) step(ctx context.Context) error {
 	if !r.hasChanged {
 		limit = startWait
 	}
-	r.progress.ShowOnTerminal("checking the members and their links")
 	err := r.await(ctx, health.DepthHeartbeats, limit, func() error {
 		if err := r.caughtUp(); err != nil {
 			return err

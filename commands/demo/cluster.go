@@ -21,7 +21,6 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
-	"etcdops/discover/remote"
 	"etcdops/promote/etcd"
 )
 
@@ -92,7 +91,7 @@ func (d *demo) waitHealthy(ctx context.Context) error {
 
 // leaderIfHealthy returns the leader. It returns an error if the proxy doesn't use all members.
 func (d *demo) leaderIfHealthy(ctx context.Context) (leader *demoMember, err error) {
-	report, err := control.Named(d.conf.DataDir).Client().Members(ctx, remote.Credentials{}, health.DepthStatus)
+	report, err := control.Named(d.conf.DataDir).Client().Members(ctx, control.MembersRequest{Depth: health.DepthStatus})
 	if err != nil {
 		return nil, err
 	}

@@ -69,8 +69,9 @@ type socket struct {
 }
 
 func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
+	defer s.agent.finder.Await(q.activity())()
 	a, files := s.agent, s.agent.finder.memberFiles()
-	answer, err := a.Client().Members(ctx, q.login, q.Depth, metricsURLs(files)...)
+	answer, err := a.Client().Members(ctx, control.MembersRequest{Credentials: q.login, Depth: q.Depth, MetricsURLs: metricsURLs(files), IsQuick: q.IsQuick})
 	// The service of a failed member may be restarted again and again, before it has found the cluster.
 	isGone := control.IsNotRunning(err) || errors.Is(err, control.ErrExiting)
 	if isGone || (err == nil && answer.ClusterID == 0 && answer.OwnFailure != nil) {
@@ -133,6 +134,7 @@ func (s *socket) Discover(ctx context.Context) (*Discovery, error) {
 }
 
 func (s *socket) Status(ctx context.Context) (*Status, error) {
+	defer s.agent.finder.Await("waiting for the answers of the proxy and the members")()
 	status := &Status{Agent: s.agent}
 	if err := s.addReport(ctx, status); err != nil {
 		return nil, s.agent.Failure(ctx, err)
@@ -170,7 +172,7 @@ func (s *socket) addReport(ctx context.Context, status *Status) error {
 // whoAnswersInstead returns the agent's evidence, which has no members, if it shows that another cluster or only
 // removed members answer. Otherwise, it returns nil.
 func (s *socket) whoAnswersInstead(ctx context.Context) *Members {
-	answer, err := s.agent.Client().Members(ctx, remote.Credentials{}, health.DepthStatus)
+	answer, err := s.agent.Client().Members(ctx, control.MembersRequest{Depth: health.DepthStatus})
 	if err != nil || (answer.WrongCluster == nil && answer.OnlyRemoved == nil) {
 		return nil
 	}

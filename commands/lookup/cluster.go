@@ -39,7 +39,7 @@ type cluster struct {
 
 	file        *platform.Etcd // etcd's settings file from which conf was made, or nil
 	alsoMembers *platform.Etcd // the config file of conf, if it describes a member too
-	searched    *search        // the search that was made while choosing the target, or nil
+	searched    *search        // the quick search that was made while choosing the target, or nil
 }
 
 // memberFiles is like Machine.memberFiles, but prefers the command's own file.
@@ -74,11 +74,12 @@ func askOnly(conf *config.Config, endpoints []string) {
 }
 
 func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {
-	r, inspector, err := c.resolve(ctx, q.login)
+	r, inspector, err := c.resolve(ctx, q)
 	if err != nil {
 		return nil, err
 	}
 
+	defer c.finder.Await(q.activity())()
 	answer := &Members{Members: collect(ctx, r, inspector, q), Through: c.describe(r.UsedSource()), stray: r.Stray}
 	answer.TLS, answer.TLSFiles = inspector.Settings, new(inspector.Settings.Files())
 	answer.guard, answer.File = c.guard(), c.file
@@ -100,7 +101,7 @@ func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {
 }
 
 func (c *cluster) Measure(ctx context.Context, login remote.Credentials, d time.Duration) (*Measurement, error) {
-	r, inspector, err := c.resolve(ctx, login)
+	r, inspector, err := c.resolve(ctx, Question{IsQuick: true, login: login})
 	if err != nil {
 		return nil, err
 	}
@@ -178,10 +179,11 @@ type search struct {
 	err                  error
 }
 
-func (c *cluster) search(ctx context.Context, login remote.Credentials) *search {
+func (c *cluster) search(ctx context.Context, q Question) *search {
+	defer c.finder.Await(searching)()
 	s := new(search)
-	if s.sources, s.err = loadSources(ctx, c.conf, login); s.err == nil {
-		s.sources.CompareLists = true
+	if s.sources, s.err = loadSources(ctx, c.conf, q.login); s.err == nil {
+		s.sources.CompareLists, s.sources.IsQuick = true, q.IsQuick
 		s.Resolution, s.err = discover.Resolve(ctx, s.sources)
 	}
 	return s
@@ -196,11 +198,11 @@ func (s *search) hasTLSError() bool {
 func (s *search) isLoginRefused() bool { return errors.Is(s.Explained(), rpctypes.ErrAuthFailed) }
 
 // resolve finds the cluster.
-func (c *cluster) resolve(ctx context.Context, login remote.Credentials) (*discover.Resolution, *health.Inspector, error) {
+func (c *cluster) resolve(ctx context.Context, q Question) (*discover.Resolution, *health.Inspector, error) {
 	s := c.searched
 	c.searched = nil // a later question needs a new member list
-	if s == nil {
-		s = c.search(ctx, login)
+	if s == nil || (s.err == nil && s.IsPartial && !q.IsQuick) {
+		s = c.search(ctx, q)
 	}
 
 	switch {

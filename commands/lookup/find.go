@@ -47,6 +47,7 @@ func (f Finder) ForCluster(ctx context.Context, command choose.Command, given co
 
 // find chooses the target for settings that have been read. If that fails, the target has the error.
 func (f Finder) find(ctx context.Context, k *facts, login remote.Credentials) *Target {
+	defer f.Await(searching)()
 	f.addMachine(ctx, k)
 	ways, err := choose.Ways(k.Facts)
 	t := &Target{attempt: &attempt{err: f.refusal(ctx, k, err)}, finder: f, login: login, facts: k, ways: ways}
@@ -153,6 +154,7 @@ func inDir(namedDir string) *facts {
 
 // chooseAgent returns the agent for a command that needs one. There is never a second way.
 func (f Finder) chooseAgent(ctx context.Context, k *facts) (*Agent, error) {
+	defer f.Await("looking for the proxy")()
 	f.addMachine(ctx, k)
 	ways, err := choose.Ways(k.Facts)
 	if err != nil {

@@ -47,6 +47,7 @@ func newGuest(ctx context.Context, a *Agent, conf *config.Config) *guest {
 func unseen(rest string) string { return "only the client URL was asked; run this as root for " + rest }
 
 func (g *guest) Members(ctx context.Context, q Question) (*Members, error) {
+	defer g.agent.finder.Await(q.activity())()
 	r, inspector, err := g.resolve(ctx, q.login)
 	if err != nil {
 		return nil, err

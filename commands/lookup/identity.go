@@ -9,6 +9,7 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/platform"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/discover/source"
@@ -77,7 +78,7 @@ func (t *Target) identify(ctx context.Context) identity {
 	who := identity{err: t.err, file: t.file}
 	var answer *Members
 	if who.err == nil {
-		answer, who.err = t.MembersAs(ctx, t.login)
+		answer, who.err = t.asker.Members(ctx, Question{Depth: health.DepthStatus, IsQuick: true, login: t.login})
 	}
 
 	var urls []string

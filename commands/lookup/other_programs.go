@@ -28,12 +28,12 @@ func (t *Target) TLSFor(ctx context.Context, endpoints string) (TLS, error) {
 			return TLS{}, nil
 		}
 		// Unlike t.Members, this also works if the agent has found no cluster.
-		if answer, err := s.agent.Client().Members(ctx, remote.Credentials{}, health.DepthStatus); err == nil && answer.TLSFiles != nil {
+		if answer, err := s.agent.Client().Members(ctx, control.MembersRequest{Depth: health.DepthNear}); err == nil && answer.TLSFiles != nil {
 			return TLS{Files: *answer.TLSFiles, Guard: s.agent.guard()}, nil
 		}
 	}
 
-	answer, err := t.Members(ctx, Question{Depth: health.DepthStatus})
+	answer, err := t.Members(ctx, Question{Depth: health.DepthNear, IsQuick: true})
 	if err != nil {
 		return TLS{}, err
 	}

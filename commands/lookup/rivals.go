@@ -33,6 +33,7 @@ func (t *Target) CheckRivals(ctx context.Context, deletesData bool) error {
 	if len(rivals) == 0 {
 		return nil
 	}
+	defer t.finder.Await("comparing the clusters that this machine's settings name")()
 	chosen := t.identify(ctx)
 	if chosen.err != nil {
 		return t.withAlternative(ctx, chosen.err)
@@ -156,7 +157,7 @@ func (f Finder) etcdctlsCluster(ctx context.Context, tls config.Values) identity
 		}
 		conf.DataDir = ""
 		c := &cluster{finder: f, conf: conf}
-		c.searched = c.search(ctx, remote.Credentials{})
+		c.searched = c.search(ctx, Question{IsQuick: true})
 		// Unlike in isUnanswered, a TLS error never counts as silence, because etcdctl may have been told not to verify.
 		isSilent := c.searched.err != nil && c.searched.Resolution != nil && !c.searched.hasTLSError()
 		who = (&Target{attempt: &attempt{asker: c}}).identify(ctx)

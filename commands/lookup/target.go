@@ -130,9 +130,26 @@ type Question struct {
 	Collector *health.Collector
 	// ToMaintain means that the command will use Members.Caller, and so needs its login.
 	ToMaintain bool
+	// IsQuick means that the search for the member list needn't wait for each machine: see discover.Config. No check sets it.
+	IsQuick bool
 
 	login remote.Credentials // the Target sets it
 }
+
+// activity says what a command is waiting for while it asks this question.
+func (q Question) activity() string {
+	switch q.Depth {
+	case health.DepthHeartbeats:
+		return "counting the heartbeats between the members"
+	case health.DepthLinks, health.DepthFreshLinks:
+		return "checking the members and their links"
+	default:
+		return "waiting for the members' answers"
+	}
+}
+
+// searching says what a command is waiting for until it has the member list.
+const searching = "looking for the cluster"
 
 // Members is the evidence about a cluster, and who has collected it.
 type Members struct {

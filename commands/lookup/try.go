@@ -64,7 +64,7 @@ func (a *attempt) ask(ctx context.Context, login remote.Credentials) choose.Answ
 		return choose.Absent
 	}
 
-	found := a.cluster.search(ctx, login)
+	found := a.cluster.search(ctx, Question{IsQuick: true, login: login})
 	a.cluster.searched = found
 	if found.err != nil {
 		return choose.Silent

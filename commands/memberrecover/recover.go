@@ -90,7 +90,9 @@ func Run(ctx context.Context, finder lookup.Finder, opts Options) error {
 		return err
 	}
 
+	end := d.Await("checking the data and the other members")
 	r, err := member.check(ctx)
+	end()
 	switch {
 	case err != nil:
 		return err

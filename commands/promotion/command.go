@@ -47,6 +47,8 @@ type command struct {
 	printed  bool      // the variables were printed
 	open     bool      // the last line shows progress, and will be overwritten
 	last     time.Time // when progress was last shown
+	step     string    // see awaitStep
+	endAwait func()    // removes step from the terminal; may be nil
 }
 
 // followInterval is the time between two requests for the agent's progress.
@@ -170,6 +172,7 @@ func (cmd *command) begin(ctx context.Context, action control.Action) (*control.
 
 // ask sends an action to the agent. Only control.Preview and control.Discard have a result.
 func (cmd *command) ask(ctx context.Context, action control.Action) (*preflight.Preview, error) {
+	defer cmd.env.Await("checking the cluster and this machine")()
 	answer, err := cmd.client.Change(ctx, action, control.ChangeRequest{
 		Request: cmd.opts.Request,
 		Options: promote.Options{User: cmd.login, StallTimeout: cmd.opts.StallTimeout, WillDiscard: cmd.opts.Discard && !cmd.opts.Abort},

@@ -68,6 +68,7 @@ func (cmd *command) missingValues(ctx context.Context) error {
 	if err := cmd.logIn(ctx); err != nil {
 		return err
 	}
+	defer cmd.env.Await("asking the members")()
 	r := cmd.opts.Request
 	problem := "the new member needs " + english.WordSeries(r.Lacks(), "and")
 	hint := prose.Text("for example: `etcdops proxy promote m4 --peer-urls http://10.0.0.4:2380 --advertise-client-urls http://10.0.0.4:2379`")

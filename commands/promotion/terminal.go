@@ -26,6 +26,10 @@ func (cmd *command) sayf(format string, args ...any) {
 }
 
 func (cmd *command) endLine() {
+	if cmd.endAwait != nil {
+		cmd.endAwait()
+		cmd.endAwait = nil
+	}
 	if cmd.open {
 		fmt.Fprint(cmd.env.Stderr, "\r\033[K")
 		cmd.open = false
@@ -110,6 +114,7 @@ func (cmd *command) show(state *control.State) error {
 	}
 	cmd.showLines(state.Lines)
 	if state.Progress == nil || (!state.Progress.Unknown && state.Progress.Behind == 0) {
+		cmd.awaitStep(state)
 		return nil
 	}
 	text := describeProgress(state.Progress)
@@ -123,6 +128,18 @@ func (cmd *command) show(state *control.State) error {
 		cmd.sayf("%s", text)
 	}
 	return nil
+}
+
+// awaitStep names the agent's current step on a terminal, if that takes long.
+func (cmd *command) awaitStep(state *control.State) {
+	step := "waiting for etcd and the other members"
+	if len(state.Left) > 0 && !state.Phase.IsUndo() && !state.Phase.IsDemotion() {
+		step = "current step: " + promote.DescribeStep(state.Left[0])
+	}
+	if cmd.endAwait == nil || step != cmd.step {
+		cmd.endLine()
+		cmd.step, cmd.endAwait = step, cmd.env.Await(step)
+	}
 }
 
 // showLines shows those of the agent's lines that are new.

@@ -53,6 +53,7 @@ func (cmd *command) update(ctx context.Context) error {
 
 // askUpdate asks the agent. If none is running, it does the agent's work.
 func (cmd *command) askUpdate(ctx context.Context) (*control.ChangeAnswer, error) {
+	defer cmd.env.Await("checking the settings and the members")()
 	request := control.ChangeRequest{Request: cmd.opts.Request, DryRun: cmd.opts.DryRun}
 	answer, err := cmd.client.Change(ctx, control.Update, request)
 	if !control.IsNotRunning(err) || cmd.opts.DataDir == "" {

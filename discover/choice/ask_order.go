@@ -165,14 +165,33 @@ func (s *search) askInTurn(urls []string, via Source, timeout time.Duration) {
 	for fact.HasMore {
 		fact = s.ask(q)
 		for _, a := range fact.Answers {
-			a = s.fillInIfHidden(a, via)
-			s.liftBansIfRestored(a)
-			p := s.record(a, via)
+			p := s.receive(a, via)
 			// If we have a list, another hidden one is no reason to stop.
 			q.HasList = q.HasList || p.Code == FirstList || (p.IsGood() && !p.IsHidden)
 		}
 	}
+	if s.known.AskAll && q.HasList {
+		s.askRest(q.Targets, via)
+	}
 	s.explainUnasked(fact)
+}
+
+// askRest asks and judges the targets that weren't needed for the first list.
+func (s *search) askRest(targets []Target, via Source) {
+	rest := where(targets, func(t Target) bool { return s.peers.Of(t).mayAsk })
+	s.askAtOnce(rest, s.peers.First().Answer, askAllTimeout)
+	for _, t := range rest {
+		if a := s.answerOf(t); a != nil {
+			s.receive(*a, via)
+		}
+	}
+}
+
+// receive is record for an answer that has just arrived.
+func (s *search) receive(a Answer, via Source) Peer {
+	a = s.fillInIfHidden(a, via)
+	s.liftBansIfRestored(a)
+	return s.record(a, via)
 }
 
 // record judges an answer, and stores the result. Without a pin, the first good list pins its cluster.
@@ -180,7 +199,7 @@ func (s *search) record(a Answer, via Source) Peer {
 	p := Peer{Answer: a, Code: s.judge(a, via), Banned: s.bannedIn(a)}
 	if first := s.peers.First(); first != nil {
 		p.First = first.URL
-		p.mayAsk = a.IsAbandoned
+		p.mayAsk = a.IsAbandoned || a.IsNotNear
 	}
 	// If a URL gets two turns, only a better list replaces the first good one.
 	if entry := s.peers.Of(a.Target); entry.Code != FirstList || p.Code == FirstList {

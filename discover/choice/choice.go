@@ -22,6 +22,8 @@
 package choice
 
 import (
+	"slices"
+
 	"etcdops/discover/member"
 )
 
@@ -37,6 +39,7 @@ func Choose(known Known, facts []Fact) (Choice, *Question) {
 	choice.Peers = s.peers
 	choice.Attempts = s.attempts
 	choice.Stray = s.stray
+	choice.IsPartial = slices.ContainsFunc(s.facts.compared, func(a Answer) bool { return a.IsNotNear })
 	return choice, s.facts.missing
 }
 
@@ -57,6 +60,8 @@ type Known struct {
 	PreferFile   bool             // the cluster file counts even if it was written for other flags
 	AnyCluster   bool             // the cluster file doesn't pin its cluster
 	Strict       bool             // after a source has failed, no other flag is tried
+	AskAll       bool             // all URLs of the source that has given the first list are asked and judged
+	IsQuick      bool             // the operator only looks, so the search doesn't wait for each machine: see needsAnswer
 }
 
 // Purpose is why a search is made. It decides who is asked, and which rules apply.
@@ -106,6 +111,8 @@ type Choice struct {
 	Attempts []Attempt        // what has become of each source; empty if known members have answered
 	Stray    *Answer          // the stray member that the search has passed over, or nil
 	Foreign  []member.Foreign // other clusters at the source's URLs; only for Compare and Foreign
+
+	IsPartial bool // without Known.IsQuick, the search might have got more answers
 }
 
 // search is one evaluation of the rules. Step 1 derives the fields below facts. Steps 2 and 3 only read them,

@@ -28,7 +28,7 @@ type Peer struct {
 	First  string         // the URL of the first good list, for Differs and NotNeeded
 	Banned member.Removed // the banned members in its list
 
-	mayAsk bool // it wasn't asked, or was abandoned because another one was faster
+	mayAsk bool // it wasn't asked, or was abandoned because another one was faster or nearer
 }
 
 // PeerCode is the verdict on an answer: that it counts, or why it doesn't. See judge.

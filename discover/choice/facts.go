@@ -18,6 +18,7 @@ type Question struct {
 
 	HasList      bool // AskInTurn: one of the targets has given a good list, so the others aren't needed
 	HasSavedList bool // ReadSource: the cluster has existed before, so waiting for its bootstrap would be wrong
+	OnlyNear     bool // AskAtOnce: don't wait for machines that are off or far away
 	IsKnown      bool // the cluster's ID is known, which makes a request at a client URL cheaper
 	AsUser       bool // log in as the operator, if a client URL requires it
 }
@@ -84,6 +85,7 @@ type Answer struct {
 
 	IsHidden     bool // auth hides the list; hidden.go then fills in Members
 	IsAbandoned  bool // the caller has stopped waiting for it, and has set Err
+	IsNotNear    bool // Question.OnlyNear has left it out, and Err is set
 	IsUnexpected bool // the settings describe a cluster without its ID, as a member's own do, and this one doesn't match
 
 	Took        member.Milliseconds
@@ -183,11 +185,7 @@ func (s *search) answersAt(targets []Target, have Answer, timeout time.Duration)
 		}
 	}
 
-	unasked := where(others, func(t Target) bool { return s.answerOf(t) == nil })
-	if len(unasked) > 0 {
-		s.ask(Question{Kind: AskAtOnce, Targets: unasked, Timeout: timeout + 2*time.Duration(have.Took)})
-	}
-
+	s.askAtOnce(others, have, timeout)
 	for _, t := range others {
 		if a := s.answerOf(t); a != nil && a.Err == nil && a.ClusterID != 0 {
 			answers = append(answers, *a)
@@ -196,13 +194,35 @@ func (s *search) answersAt(targets []Target, have Answer, timeout time.Duration)
 	return answers
 }
 
+// askAtOnce gets an answer for each target that has none yet: see answerOf. A quick search first asks the machines that
+// are near, and then only those that it still needs.
+func (s *search) askAtOnce(targets []Target, have Answer, timeout time.Duration) {
+	q := Question{Kind: AskAtOnce, Timeout: timeout + 2*time.Duration(have.Took)}
+	q.Targets = where(targets, func(t Target) bool { return s.answerOf(t) == nil })
+	if s.known.IsQuick && len(q.Targets) > 0 {
+		near := q
+		near.OnlyNear = true
+		s.ask(near)
+	}
+
+	q.Targets = where(targets, func(t Target) bool {
+		a := s.answerOf(t)
+		return a == nil || (a.IsNotNear && s.needsAnswer(t, have))
+	})
+	if len(q.Targets) > 0 {
+		s.ask(q)
+	}
+}
+
 // answerOf returns a target's answer, or nil if it is worth asking.
 func (s *search) answerOf(t Target) *Answer {
 	if p := s.peers.Of(t); p != nil && !p.mayAsk {
 		return &p.Answer
 	}
-	if n := slices.IndexFunc(s.facts.compared, func(a Answer) bool { return a.Target == t }); n >= 0 {
-		return &s.facts.compared[n]
+	for _, a := range slices.Backward(s.facts.compared) { // a machine that isn't near may have been asked again
+		if a.Target == t {
+			return &a
+		}
 	}
 	return nil
 }

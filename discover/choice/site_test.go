@@ -32,7 +32,7 @@ type machine struct {
 	cluster                           member.ClusterID
 	list                              []member.Member
 	hasQuorum, hasAuth, hasNoPeerPort bool
-	isUnexpected                      bool
+	isUnexpected, isFar               bool
 	revision                          int64 // 0 = someKeys
 }
 
@@ -54,6 +54,10 @@ var lines = map[string]func(s *site, args ...string){
 	`--cluster-id any`:                func(s *site, _ ...string) { s.known.AnyCluster = true },
 	`this machine's member is (\w)`:   func(s *site, a ...string) { s.known.OwnURLs = peerURLs(a[0]) },
 
+	// The command.
+	`the operator (only looks|checks)`: func(s *site, a ...string) { s.known.IsQuick = a[0] == "only looks" },
+	`all URLs are asked`:               func(s *site, _ ...string) { s.known.AskAll = true },
+
 	// The proxy.
 	`the proxy restarts`:                     func(s *site, _ ...string) { s.known.Memory = Memory{} },
 	`the proxy restarts with other flags:`:   func(s *site, _ ...string) { s.known = Known{} },
@@ -74,6 +78,7 @@ var lines = map[string]func(s *site, args ...string){
 		s.change(a[0], func(m *machine) { m.list, m.hasQuorum = listOf(a[0]), false; m.list[0].ClientURLs = nil })
 	},
 	`([\w ]+) (?:is|are) off`:                 func(s *site, a ...string) { s.change(a[0], func(m *machine) { *m = machine{} }) },
+	`([\w ]+) (?:is|are) far away`:            func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.isFar = true }) },
 	`([\w ]+) ha(?:s|ve) no quorum`:           func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasQuorum = false }) },
 	`([\w ]+) ha(?:s|ve) auth`:                func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasAuth = true }) },
 	`([\w ]+) ha(?:s|ve) never stored a key`:  func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.revision = member.EmptyRevision }) },
@@ -220,6 +225,10 @@ func (s *site) reply(q Question, asUser bool) (fact Fact) {
 		return Fact{Answers: []Answer{s.answer(q.Targets[s.turn-1], asUser)}, HasMore: true}
 	case AskAtOnce:
 		for _, t := range q.Targets {
+			if q.OnlyNear && s.machines[member.MachineOf(t.URL)].isFar {
+				fact.Answers = append(fact.Answers, Answer{Target: t, Err: errors.New("not near"), IsNotNear: true})
+				continue
+			}
 			fact.Answers = append(fact.Answers, s.answer(t, asUser))
 		}
 	case FindWitnesses:

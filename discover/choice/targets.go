@@ -13,6 +13,7 @@ import (
 const (
 	compareTimeout      = time.Second
 	startCompareTimeout = 100 * time.Millisecond // at a proxy's start
+	askAllTimeout       = 3 * time.Second        // for Known.AskAll
 )
 
 // targets returns whose lists are compared with the first. A regular refresh must cost the cluster almost nothing, so it
@@ -36,6 +37,33 @@ func (s *search) listsAt(targets []Target, have Answer) []Answer {
 		timeout = startCompareTimeout
 	}
 	return where(s.answersAt(targets, have, timeout), func(a Answer) bool { return !a.IsHidden && a.ClusterID == s.pin.ID })
+}
+
+// needsAnswer reports whether a quick search must wait for a machine that is off or far away. Usually, it has only been
+// replaced, or has failed. But it may belong to another half, or know a newer list than ours.
+func (s *search) needsAnswer(t Target, ours Answer) bool {
+	if len(member.Voters(ours.Listed())) < 2 || len(s.last.Others) > 0 { // we may have a stray member, or know of a split
+		return true
+	}
+	if s.known.AskAll && listsURL(ours.Members, t.URL) { // the operator wants to see each member's answer
+		return true
+	}
+
+	// If half of the named members have left the list, they may have been removed by force, and still have a quorum.
+	gone := where(s.named(), func(named Target) bool {
+		a := s.answerOf(named)
+		return a != nil && a.IsNotNear && !listsURL(ours.Members, named.URL)
+	})
+	if len(gone) > 0 && 2*len(gone) >= len(s.named()) {
+		return true
+	}
+
+	answers := append(slices.Clone(s.facts.compared), ours)
+	for _, p := range s.peers {
+		answers = append(answers, p.Answer)
+	}
+	agreeing := where(answers, func(a Answer) bool { return a.ClusterID == ours.ClusterID && !a.IsHidden && a.agrees(ours) })
+	return s.known.Purpose != Foreign && !isQuorum(agreeing, ours.Members) // Foreign doesn't ask the members
 }
 
 // allTargets returns the source's URLs, and those of all voters, also of other halves and of banned and earlier members.

@@ -36,7 +36,7 @@ func Dial(ctx context.Context, network, address string, timeout time.Duration) (
 
 	dialer.SetMultipathTCP(false)
 	connect := func(ctx context.Context, address string) (net.Conn, error) {
-		conn, err := dialer.DialContext(ctx, network, address)
+		conn, err := dialAddress(ctx, dialer, network, address)
 		if tcp, ok := conn.(*net.TCPConn); ok {
 			setUserTimeout(tcp, userTimeout) // not earlier, or it would also limit the handshake
 		}

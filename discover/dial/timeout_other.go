@@ -4,7 +4,10 @@ package dial
 
 import (
 	"net"
+	"syscall"
 	"time"
 )
 
 func setUserTimeout(*net.TCPConn, time.Duration) {}
+
+func awaitsReply(syscall.RawConn) bool { return false }

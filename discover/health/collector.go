@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"etcdops/discover/dial"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
@@ -25,6 +26,9 @@ type Collector struct {
 
 // Collect asks the members of a list. It needs no quorum.
 func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List, depth Depth) Evidence {
+	if depth == DepthNear {
+		ctx = dial.OnlyNear(ctx)
+	}
 	e := Evidence{Depth: depth, Halves: list.Others, ListUnconfirmed: list.IsHidden, Silent: list.Silent, IsChosen: list.IsChosen, StrayOf: list.StrayOf, OnlyTLS: i.OnlyTLS, Members: i.inspectList(ctx, list)}
 	if len(list.Earlier) > 0 {
 		e.Earlier = list.Earlier[0]
@@ -36,6 +40,7 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 	mustListen := false
 	switch {
 	case e.Limit != NoLimit: // only the proxy can be asked, so there are no links to read
+	case depth == DepthNear: // an endpoint is chosen without them
 	case depth == DepthHeartbeats, (depth == DepthLinks || depth == DepthFreshLinks) && c.knowsHiddenLoss():
 		mustListen = true
 	case depth == DepthFreshLinks:

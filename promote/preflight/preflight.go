@@ -221,7 +221,7 @@ func (c *check) promotion(ctx context.Context) error {
 
 // list returns a copy of the current member list, sorted by name.
 func (c *check) list(ctx context.Context) ([]member.Member, error) {
-	last, err := c.promoter.Follower.RefreshAll(ctx, c.user)
+	last, err := c.promoter.Follower.RefreshAll(ctx, c.user, false)
 	if err != nil {
 		return nil, fmt.Errorf("get the member list: %w", err)
 	}

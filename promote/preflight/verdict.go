@@ -55,7 +55,7 @@ func (c *check) noteStray(ctx context.Context, members []member.Member) {
 		return
 	}
 	list := member.List{ClusterID: members[0].ClusterID, Members: members, IsHidden: c.isHidden}
-	for _, other := range c.promoter.Follower.Foreign(ctx, list, c.user) {
+	for _, other := range c.promoter.Follower.Foreign(ctx, list, c.user, false) {
 		if other.ListsMember && other.Revision != member.EmptyRevision {
 			c.note("%s is a stray member of cluster %s, and lacks any newer writes of that cluster; to keep them, see `etcdops help lost-data`; only continue if you want to lose them",
 				members[0].Name, other.ClusterID)

@@ -14,7 +14,7 @@ import (
 
 // connection returns an endpoint and TLS files for a line of etcdctl that names no cluster.
 func (cmd *command) connection(ctx context.Context) (Connection, error) {
-	answer, err := cmd.target.Members(ctx, lookup.Question{Depth: health.DepthStatus})
+	answer, err := cmd.members(ctx)
 	if err != nil {
 		return Connection{}, err
 	}
@@ -32,6 +32,26 @@ func (cmd *command) connection(ctx context.Context) (Connection, error) {
 	}
 	conn.Endpoint, err = cmd.endpointOf(ctx, answer)
 	return conn, err
+}
+
+// members returns the evidence for the choice of an endpoint. Most commands only need one member that serves, so a
+// machine that is off doesn't delay them.
+func (cmd *command) members(ctx context.Context) (*lookup.Members, error) {
+	if !cmd.line.SavesSnapshot() && !cmd.line.NeedsAllVoters() {
+		answer, err := cmd.target.Members(ctx, lookup.Question{Depth: health.DepthNear, IsQuick: true})
+		if err != nil || hasBestEndpoint(ctx, answer) {
+			return answer, err
+		}
+	}
+	return cmd.target.Members(ctx, lookup.Question{Depth: health.DepthStatus})
+}
+
+// hasBestEndpoint reports whether a voter serves at its own URL, and no member that would be preferred is missing.
+func hasBestEndpoint(ctx context.Context, answer *lookup.Members) bool {
+	rows := answer.Evidence.Members
+	usable := rows.Voters().Serving().Where(func(m *health.Row) bool { return m.Used && m.Fallback == "" })
+	preferred := slices.Concat(rows.Where(answer.IsInFile), answer.Here(ctx))
+	return len(usable) > 0 && (len(preferred) == 0 || preferred[0].Answers())
 }
 
 // endpointOf returns the URL of the preferred member or, for a command that must outlive that member, those of all

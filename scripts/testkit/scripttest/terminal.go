@@ -26,6 +26,7 @@ var escapeCode = regexp.MustCompile(`\x1b\[[\d;]*[A-Za-z]|\r`)
 
 // terminal implements the program "terminal", which runs another program on a terminal of 80 columns and 24 rows.
 // It prints the output without colours, and copies it to the file "screen". A redraw is the line "(redraw)".
+// The file "progress" gets the lines that the program has erased.
 // SIGINT becomes Ctrl-C. It exits like the program, or with 99 if a line of several words was too wide.
 //
 //	terminal [-colours] PROGRAM [ARG...]
@@ -49,12 +50,13 @@ func terminal(args []string) error {
 		<-interrupts
 		_, _ = tty.WriteString("\x03")
 	}()
-	var screen strings.Builder
+	var screen, progress strings.Builder
 	isTooWide := false
 	for lines := bufio.NewScanner(tty); lines.Scan(); {
 		if strings.Contains(lines.Text(), "\x1b[H") {
 			fmt.Println("(redraw)")
 		}
+		progress.WriteString(strings.ReplaceAll(erased.FindString(lines.Text()), "\r\x1b[K", "\n"))
 		coloured := erased.ReplaceAllString(lines.Text(), "")
 		line := escapeCode.ReplaceAllString(coloured, "")
 		isTooWide = isTooWide || utf8.RuneCountInString(line) > columns && strings.Contains(strings.Trim(line, ` \`), " ")
@@ -65,7 +67,7 @@ func terminal(args []string) error {
 		fmt.Println(line)
 	}
 	_ = cmd.Wait()
-	if err := os.WriteFile("screen", []byte(screen.String()), 0o600); err != nil {
+	if err := errors.Join(os.WriteFile("screen", []byte(screen.String()), 0o600), os.WriteFile("progress", []byte(progress.String()), 0o600)); err != nil {
 		return err
 	}
 	if isTooWide {
