@@ -1,11 +1,13 @@
 package defrag
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -25,6 +27,8 @@ const (
 	retryPause = 500 * time.Millisecond
 	// commitPause is longer than etcd waits until it commits a write to the file (--backend-batch-interval).
 	commitPause = 150 * time.Millisecond
+	// countMaxAge is how long a count of heartbeats stands for the links. A new count would take about as long.
+	countMaxAge = 5 * time.Second
 
 	seeMembers    prose.Text = "see what to do with `etcdops members`, for the same cluster"
 	logInHint     prose.Text = "add --user root, and --password-file FILE unless you want to type the password"
@@ -38,6 +42,7 @@ type cluster struct {
 	through string // see lookup.Members
 	caller  maintenance.Caller
 	user    remote.Credentials
+	at      time.Time
 }
 
 // await reads the cluster until neither usable nor objection returns an error, or the time is up. It ends at once
@@ -61,9 +66,21 @@ func (r *run) await(ctx context.Context, depth health.Depth, limit time.Duration
 	}
 }
 
-// read replaces r.cluster with a new reading, and returns an error if no member may be defragmented now.
+// read replaces r.cluster with a new reading, and returns an error if no member may be defragmented now. It doesn't
+// count the heartbeats again if they have just proved the links of all members that serve.
 func (r *run) read(ctx context.Context, depth health.Depth) error {
-	answer, err := r.target.Members(ctx, lookup.Question{Depth: depth, Collector: &r.collector, ToMaintain: true})
+	if depth == health.DepthHeartbeats && r.counted != nil && time.Since(r.counted.at) < countMaxAge {
+		if err := r.readAt(ctx, health.DepthFreshLinks); err != nil || r.cluster == r.counted || r.counted.linksAll(r.cluster.voters()) {
+			return err
+		}
+	}
+	return r.readAt(ctx, depth)
+}
+
+// readAt is read at exactly this depth, unless etcd reports a lost link.
+func (r *run) readAt(ctx context.Context, depth health.Depth) error {
+	isFirst := r.cluster == nil // only that one waits for machines that have left the cluster
+	answer, err := r.target.Members(ctx, lookup.Question{Depth: depth, Collector: &r.collector, ToMaintain: true, IsQuick: !isFirst})
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -77,8 +94,22 @@ func (r *run) read(ctx context.Context, depth health.Depth) error {
 		return console.WithReason(console.ReasonPermission, refusal(lookup.AsRoot, "this user has no certificates for the members"))
 	}
 
-	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, answer.Login}
+	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, answer.Login, time.Now()}
+	if answer.Depth == health.DepthHeartbeats {
+		r.counted = r.cluster
+	}
 	return r.cluster.usable()
+}
+
+// linksAll reports whether these members all serve in this reading, and can connect to each other.
+func (c *cluster) linksAll(members health.Rows) bool {
+	own := c.voters().Where(members.Has)
+	for n := range own {
+		if slices.ContainsFunc(own[:n], func(other health.Row) bool { return !c.IsLinked(&own[n], &other) }) {
+			return false
+		}
+	}
+	return len(own) == len(members)
 }
 
 // usable returns the objections that no flag overrides.
@@ -136,12 +167,18 @@ func (c *cluster) voters() health.Rows {
 
 // check returns an error if a voter couldn't be defragmented because of its URL, or of the user.
 func (c *cluster) check(ctx context.Context) error {
-	for _, m := range c.voters() {
-		if _, err := c.call(ctx, &m, maintenance.Request{Operation: maintenance.Check}); err != nil {
-			return fmt.Errorf("ask %s: %w", m.Name, err)
-		}
+	voters := c.voters()
+	errs := make([]error, len(voters))
+	var all sync.WaitGroup
+	for n, m := range voters {
+		all.Go(func() {
+			if _, err := c.call(ctx, &m, maintenance.Request{Operation: maintenance.Check}); err != nil {
+				errs[n] = fmt.Errorf("ask %s: %w", m.Name, err)
+			}
+		})
 	}
-	return nil
+	all.Wait()
+	return cmp.Or(errs...)
 }
 
 // write grants and revokes a lease at a member. A lease needs space like any write, but changes no key and no revision.

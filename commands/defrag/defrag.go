@@ -45,6 +45,7 @@ type run struct {
 	collector health.Collector
 
 	cluster    *cluster // the last reading
+	counted    *cluster // the last reading with a count of heartbeats, or nil
 	result     *Result
 	lock       *lock // nil while the database is too full for a lock
 	hasChanged bool  // a request that changes the cluster has been sent
@@ -113,14 +114,17 @@ func (r *run) plan(ctx context.Context) error {
 		}
 	}
 
-	depth := health.DepthFreshLinks
-	if r.DryRun || r.Compact { // otherwise, the reading for the first member comes before any change
-		depth = health.DepthHeartbeats
-	}
-	return r.await(ctx, depth, 0, func() error {
+	decide := func() error {
 		r.result = newResult(r.cluster.id, r.cluster.Verdict, r.Compact)
 		return r.mayBlock(r.pending())
-	})
+	}
+	if r.Compact { // the history is deleted before the reading for the first member
+		return r.await(ctx, health.DepthHeartbeats, 0, decide)
+	}
+	if err := r.await(ctx, health.DepthFreshLinks, 0, decide); err != nil || !r.DryRun || len(r.pending()) == 0 {
+		return err
+	}
+	return r.await(ctx, health.DepthHeartbeats, 0, decide) // a dry run has no reading for the first member
 }
 
 // awaitOtherRun waits for a member that is blocked, unless the run that blocks it is alive.

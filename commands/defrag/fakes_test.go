@@ -35,12 +35,14 @@ type fakeCluster struct {
 	source   string // the URL in the agent's settings
 	listener string // its client URL
 
-	members  health.Rows
-	on       events
-	changes  []string
-	depth    health.Depth // of the last reading
-	lease    int          // how many more questions find the lock
-	renewErr error
+	members   health.Rows
+	on        events
+	changes   []string
+	counts    int         // how often the heartbeats were counted
+	counted   health.Rows // the members at the last count
+	uncounted health.Rows // those that serve in the last reading, but didn't then
+	lease     int         // how many more questions find the lock
+	renewErr  error
 
 	faulty    health.Rows // shown instead of the members
 	faultLeft int         // for so many readings
@@ -104,7 +106,6 @@ func (f *fakeCluster) report(context.Context, struct{}) (admin.Report, error) {
 func (f *fakeCluster) read(_ context.Context, r control.MembersRequest) (control.Members, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.depth = r.Depth
 
 	members := f.members
 	if f.faultLeft > 0 {
@@ -115,7 +116,13 @@ func (f *fakeCluster) read(_ context.Context, r control.MembersRequest) (control
 		}
 	}
 
-	answer := control.Members{ClusterID: fakeID, Evidence: health.Evidence{Depth: f.depth, Members: slices.Clone(members)}}
+	if r.Depth == health.DepthHeartbeats {
+		f.counts++
+		f.counted = slices.Clone(members)
+	}
+	f.uncounted = members.Serving().Without(f.counted.Serving()...)
+
+	answer := control.Members{ClusterID: fakeID, Evidence: health.Evidence{Depth: r.Depth, Members: slices.Clone(members)}}
 	if f.isForeign {
 		answer.ClusterID++
 	}
@@ -181,8 +188,8 @@ func (f *fakeCluster) nameOf(r maintenance.Request) string {
 // change makes a call that changes the cluster.
 func (f *fakeCluster) change(r maintenance.Request) error {
 	m := f.members.ByID(r.Member)
-	if (r.Operation == maintenance.Compact || r.Operation == maintenance.Defragment) && f.depth != health.DepthHeartbeats {
-		f.t.Errorf("%s at %s follows a reading that would miss a dead link", r.Operation, m.Name)
+	if (r.Operation == maintenance.Compact || r.Operation == maintenance.Defragment) && len(f.uncounted) > 0 {
+		f.t.Errorf("%s at %s, but a dead link of %s would have been missed", r.Operation, m.Name, f.uncounted.Names("or"))
 	}
 
 	switch {

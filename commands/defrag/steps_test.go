@@ -20,6 +20,7 @@ type scenario struct {
 	on      events
 	want    string // the changes to the cluster, in their order
 	code    int
+	counts  int // how often the heartbeats are counted; 0 = any number, and -1 = never
 }
 
 var errBroken = errors.New("the connection broke")
@@ -98,6 +99,34 @@ func TestStepsWaitForTheCluster(t *testing.T) {
 		"a load balancer is in front of a member": {
 			members: "fine fine fine", on: events{"check m3": fails(maintenance.ErrBalanced)},
 			code: console.ExitRefused,
+		},
+	})
+}
+
+// A count of heartbeats takes seconds, so it is only repeated if it is old, or doesn't cover the members that serve.
+func TestHeartbeatsAreCountedOnce(t *testing.T) {
+	const all = "lock, defragment m2, defragment m3, elect m2, defragment m1, unlock"
+	longFault := func(f *fakeCluster) error {
+		f.faulty, f.faultLeft = rowsOf("dense dense+behind fine dense dense"), 1+int(countMaxAge/retryPause)
+		return nil
+	}
+
+	runScenarios(t, map[string]scenario{
+		"nothing to do":              {members: "dense dense dense", counts: -1},
+		"nothing to do in a dry run": {members: "dense dense dense", opts: Options{DryRun: true}, counts: -1},
+		"a dry run":                  {members: "fine fine fine", opts: Options{DryRun: true}, counts: 1},
+		"three members":              {members: "fine fine fine", want: all, counts: 1},
+		"after a compaction": {
+			members: "fine fine fine", opts: Options{Compact: true}, counts: 1,
+			want: "lock, compact m1, compact m3, compact m2, defragment m2, defragment m3, elect m2, defragment m1, unlock",
+		},
+		"a member comes back": {
+			members: "dense fine fine dense down", on: events{"defragment m2": becomes("dense fine fine dense dense")},
+			want: "lock, defragment m2, defragment m3, unlock", counts: 2,
+		},
+		"a member takes long": {
+			members: "dense fine fine dense dense", on: events{"defragment m2": longFault},
+			want: "lock, defragment m2, repaired, defragment m3, unlock", counts: 2,
 		},
 	})
 }
@@ -195,6 +224,9 @@ func runScenarios(t *testing.T, scenarios map[string]scenario) {
 			defer f.mu.Unlock()
 			if got := strings.Join(f.changes, ", "); got != test.want || code != test.code {
 				t.Errorf("got %q and exit code %d, want %q and %d\n%s", got, code, test.want, test.code, &screen)
+			}
+			if test.counts != 0 && f.counts != max(test.counts, 0) {
+				t.Errorf("the heartbeats were counted %d times, want %d", f.counts, max(test.counts, 0))
 			}
 		})
 	}
