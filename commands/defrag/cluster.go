@@ -69,8 +69,9 @@ func (r *run) await(ctx context.Context, depth health.Depth, limit time.Duration
 // read replaces r.cluster with a new reading, and returns an error if no member may be defragmented now. It doesn't
 // count the heartbeats again if they have just proved the links of all members that serve.
 func (r *run) read(ctx context.Context, depth health.Depth) error {
-	if depth == health.DepthHeartbeats && r.counted != nil && time.Since(r.counted.at) < countMaxAge {
-		if err := r.readAt(ctx, health.DepthFreshLinks); err != nil || r.cluster == r.counted || r.counted.linksAll(r.cluster.voters()) {
+	isProven := r.counted != nil && time.Since(r.counted.at) < countMaxAge && r.counted.linksAll(r.counted.voters())
+	if depth == health.DepthHeartbeats && isProven {
+		if err := r.readAt(ctx, health.DepthFreshLinks); err != nil || r.counted.linksAll(r.cluster.voters()) {
 			return err
 		}
 	}
@@ -79,8 +80,11 @@ func (r *run) read(ctx context.Context, depth health.Depth) error {
 
 // readAt is read at exactly this depth, unless etcd reports a lost link.
 func (r *run) readAt(ctx context.Context, depth health.Depth) error {
-	isFirst := r.cluster == nil // only that one waits for machines that have left the cluster
-	answer, err := r.target.Members(ctx, lookup.Question{Depth: depth, Collector: &r.collector, ToMaintain: true, IsQuick: !isFirst})
+	// One reading before any change must wait for each machine, to find a far half. That is the count of heartbeats. But
+	// an alarm may be disarmed without a count.
+	mayDisarm := r.counted == nil && r.cluster != nil && r.cluster.Has(health.Full)
+	isQuick := depth != health.DepthHeartbeats && !mayDisarm
+	answer, err := r.target.Members(ctx, lookup.Question{Depth: depth, Collector: &r.collector, ToMaintain: true, IsQuick: isQuick})
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
@@ -95,7 +99,7 @@ func (r *run) readAt(ctx context.Context, depth health.Depth) error {
 	}
 
 	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, answer.Login, time.Now()}
-	if answer.Depth == health.DepthHeartbeats {
+	if answer.Depth == health.DepthHeartbeats && !isQuick {
 		r.counted = r.cluster
 	}
 	return r.cluster.usable()

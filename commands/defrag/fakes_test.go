@@ -44,6 +44,8 @@ type fakeCluster struct {
 	lease     int         // how many more questions find the lock
 	renewErr  error
 
+	hasAskedAll bool // a reading has waited for each machine
+
 	faulty    health.Rows // shown instead of the members
 	faultLeft int         // for so many readings
 	isForeign bool        // the readings are from another cluster
@@ -120,6 +122,7 @@ func (f *fakeCluster) read(_ context.Context, r control.MembersRequest) (control
 		f.counts++
 		f.counted = slices.Clone(members)
 	}
+	f.hasAskedAll = f.hasAskedAll || !r.IsQuick
 	f.uncounted = members.Serving().Without(f.counted.Serving()...)
 
 	answer := control.Members{ClusterID: fakeID, Evidence: health.Evidence{Depth: r.Depth, Members: slices.Clone(members)}}
@@ -190,6 +193,10 @@ func (f *fakeCluster) change(r maintenance.Request) error {
 	m := f.members.ByID(r.Member)
 	if (r.Operation == maintenance.Compact || r.Operation == maintenance.Defragment) && len(f.uncounted) > 0 {
 		f.t.Errorf("%s at %s, but a dead link of %s would have been missed", r.Operation, m.Name, f.uncounted.Names("or"))
+	}
+
+	if !f.hasAskedAll && r.Lease != lockLease {
+		f.t.Errorf("%s at %s, but a far half would have been missed", r.Operation, m.Name)
 	}
 
 	switch {
