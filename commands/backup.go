@@ -62,7 +62,7 @@ func runBackup(ctx context.Context, env *Env, c *cli.Context) error {
 	}
 	defer destination.Close()
 
-	login, err := lookup.Login(ctx, &env.Console, c.String("user"), c.String("password-file"))
+	login, err := env.finder().Login(ctx, config.NewGiven(c, env.Getenv), c.String("user"), c.String("password-file"))
 	if err != nil {
 		return err
 	}

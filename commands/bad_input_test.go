@@ -266,7 +266,7 @@ var badInputs = map[string]badInput{
 	},
 	"user without password": {
 		`proxy members --user root`, nil, console.ExitUsage,
-		"--user requires a password, and there is no terminal to ask for it", "add --password-file FILE",
+		"--user requires a password, and there is no terminal to ask for it", "add --password-file FILE, or export ETCDCTL_USER=NAME:PASSWORD",
 	},
 	"promote, no proxy": {
 		`proxy promote m4 --initial-advertise-peer-urls http://127.0.0.1:2380`, nil, console.ExitNoProxy,

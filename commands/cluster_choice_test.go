@@ -78,7 +78,7 @@ func TestVariablesChooseTheCluster(t *testing.T) {
 	// A member that refuses the password has answered, so no proxy is asked instead. etcdctl's login counts too.
 	s.enableAuth()
 	s.check([]typed{
-		{line: "ETCD_ENDPOINTS=$CLIENT etcdops proxy members --user root:wrong", code: 3, stderr: []string{`^hint: check --user and --password-file`, `!note:`}},
+		{line: "ETCD_ENDPOINTS=$CLIENT etcdops proxy members --user root:wrong", code: 3, stderr: []string{`^hint: .* --user$`, `!note:`}},
 	})
 	stopQ(syscall.SIGTERM)
 	s.check([]typed{

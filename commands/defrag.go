@@ -43,7 +43,7 @@ Examples:
 }
 
 func runDefrag(ctx context.Context, env *Env, c *cli.Context) error {
-	login, err := lookup.Login(ctx, &env.Console, c.String("user"), c.String("password-file"))
+	login, err := env.finder().Login(ctx, config.NewGiven(c, env.Getenv), c.String("user"), c.String("password-file"))
 	if err != nil {
 		return err
 	}

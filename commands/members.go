@@ -100,7 +100,7 @@ func readMembersOptions(ctx context.Context, env *Env, c *cli.Context) (_ *membe
 		opts.IsQuick = true
 	}
 
-	opts.Login, err = lookup.Login(ctx, &env.Console, c.String("user"), c.String("password-file"))
+	opts.Login, err = env.finder().Login(ctx, config.NewGiven(c, env.Getenv), c.String("user"), c.String("password-file"))
 	return opts, err
 }
 

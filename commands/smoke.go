@@ -7,6 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/cmdline"
+	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
 	"etcdops/commands/smoke"
@@ -36,7 +37,7 @@ Examples:
 			if err := checkSmokeTestFlags(c); err != nil {
 				return err
 			}
-			login, err := lookup.Login(ctx, &env.Console, c.String("user"), c.String("password-file"))
+			login, err := env.finder().Login(ctx, config.NewGiven(c, env.Getenv), c.String("user"), c.String("password-file"))
 			if err != nil {
 				return err
 			}
@@ -80,5 +81,5 @@ func runProxySmokeTest(ctx context.Context, env *Env, c *cli.Context, login remo
 	if err := env.Print(c.String(cmdline.Output), r, r.Page(env.Out, client.Agent)); err != nil {
 		return err
 	}
-	return r.Failure(client.Flags)
+	return r.Failure(client.Flags, client.Access.Login)
 }

@@ -274,6 +274,45 @@ func TestEtcdctlsLogin(t *testing.T) {
 	})
 }
 
+// Each command that logs in takes the password of --user from etcdctl's variables, unless it belongs to another user or
+// another cluster. A refusal says where the password is from.
+func TestSourcesOfThePassword(t *testing.T) {
+	s := newShell(t)
+	s.startMember()
+	s.start("etcdops proxy start --initial-cluster m1=http://$PEER --data-dir p --listen-client-urls http://$P")
+	s.await([]typed{{line: "etcdops status --check"}})
+	s.enableAuth()
+	s.write("right", "secret")
+	s.write("outdated", "old")
+
+	for _, command := range []string{
+		"members --check", "members --endpoints $CLIENT", "smoke-test", "defrag --allow-downtime -y", "backup b.db",
+		"promote m2 --stage env -y --dry-run --peer-urls http://$NEW_PEER",
+	} {
+		line := " etcdops " + command + " "
+		s.await([]typed{
+			{line: "ETCDCTL_PASSWORD=secret" + line + "--user root"},
+			{line: "ETCDCTL_ENDPOINTS=$CLIENT ETCDCTL_USER=root:secret" + line + "--user root"},
+			{line: "ETCDCTL_USER=root" + line + "--password-file right"},
+			{line: "ETCDCTL_PASSWORD=old" + line + "--user root:secret"},
+		})
+		s.check([]typed{
+			{line: "ETCDCTL_USER=app ETCDCTL_PASSWORD=secret" + line + "--user root", code: console.ExitUsage},
+			{line: "ETCDCTL_ENDPOINTS=$DOWN ETCDCTL_PASSWORD=secret" + line + "--user root", code: console.ExitUsage},
+		})
+		for refused, source := range map[string]string{
+			"ETCDCTL_PASSWORD=old" + line + "--user root":                     "ETCDCTL_PASSWORD",
+			"ETCDCTL_USER=root ETCDCTL_PASSWORD=old" + line:                   "ETCDCTL_PASSWORD",
+			"ETCDCTL_USER=root:old" + line:                                    "ETCDCTL_USER",
+			strings.TrimSpace(line) + " --user root --password-file outdated": "outdated",
+		} {
+			if got := s.run(refused); !strings.Contains(got.stderr, source) {
+				t.Errorf("%s doesn't name %s:\n%s%s", refused, source, got.stdout, got.stderr)
+			}
+		}
+	}
+}
+
 // Hints and advice have flags with which the command doesn't refuse.
 func TestAdviceNamesTheCluster(t *testing.T) {
 	s := startTwoClusters(t)

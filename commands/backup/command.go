@@ -23,6 +23,7 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/remote"
 	"etcdops/promote/recovery/storage"
 )
 
@@ -60,12 +61,12 @@ func Run(ctx context.Context, c *console.Console, target *lookup.Target, to *Des
 	began := time.Now()
 	temp, err := to.create(from.DBSize)
 	if err != nil {
-		return saveFailure(err, from, to)
+		return saveFailure(err, from, to, request.User)
 	}
 	defer to.discard(temp)
 	snapshot, err := download(ctx, c, temp, from, func(w io.Writer) error { return direct.Snapshot(ctx, request, w) })
 	if err != nil {
-		return saveFailure(err, from, to)
+		return saveFailure(err, from, to, request.User)
 	}
 
 	result := &Result{Snapshot: *snapshot, ClusterID: answer.ClusterID, Member: from.Name, Quorum: from.Serves, Deleted: []string{}}
@@ -99,12 +100,14 @@ func download(ctx context.Context, c *console.Console, file *os.File, from *heal
 }
 
 // saveFailure adds an exit code and a hint to an error after which no file has changed.
-func saveFailure(err error, from *health.Row, to *Destination) error {
+func saveFailure(err error, from *health.Row, to *Destination, user remote.Credentials) error {
 	hint := cmp.Or(datadir.Hint(err, to.shown), "run this command again; to see which members serve: `etcdops members`")
 	switch {
 	case errors.Is(err, maintenance.ErrNotRoot) && !from.Serves:
 		return loginFailure(err, prose.F("nobody can log in without a quorum: use a client certificate of such a user, or stop %s and copy its data directory", from.Name))
-	case errors.Is(err, maintenance.ErrNotRoot), errors.Is(err, rpctypes.ErrAuthFailed):
+	case errors.Is(err, rpctypes.ErrAuthFailed):
+		return loginFailure(err, user.Hint())
+	case errors.Is(err, maintenance.ErrNotRoot):
 		return loginFailure(err, "name a user with the root role in --user, and add --password-file FILE unless you want to type the password")
 	case errors.Is(err, maintenance.ErrBalanced):
 		hint = "run this command where a member's own URL can be reached"

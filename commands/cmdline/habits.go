@@ -87,7 +87,7 @@ var habits = []habit{
 	{typed: aWord + " name", commands: "demote", hint: removeHint},
 }
 
-const passwordHint prose.Text = "write the password to a file, and use --user NAME --password-file FILE; with --user alone, a terminal asks for it"
+const passwordHint prose.Text = "use --user NAME with --password-file FILE or ETCDCTL_PASSWORD; with --user alone, a terminal asks for it"
 
 const removeHint prose.Text = "on the machine of that member, run: `etcdops proxy demote`; if the machine is lost, `etcdops proxy members` prints the command that removes it"
 

@@ -54,7 +54,12 @@ func (c *Config) WithEtcdctl(getenv func(string) string) (*Config, error) {
 
 // EtcdctlLogin returns the login in etcdctl's variables.
 func EtcdctlLogin(getenv func(string) string) remote.Credentials {
-	return LoginOfEtcdctl(getenv("ETCDCTL_USER"), getenv("ETCDCTL_PASSWORD"))
+	login := LoginOfEtcdctl(getenv("ETCDCTL_USER"), getenv("ETCDCTL_PASSWORD"))
+	login.Source = "ETCDCTL_USER"
+	if getenv("ETCDCTL_PASSWORD") != "" {
+		login.Source = "ETCDCTL_PASSWORD"
+	}
+	return login
 }
 
 // LoginOfEtcdctl returns the login for the values of etcdctl's --user and --password. As in etcdctl, a colon only

@@ -30,9 +30,8 @@ const (
 	// countMaxAge is how long a count of heartbeats stands for the links. A new count would take about as long.
 	countMaxAge = 5 * time.Second
 
-	seeMembers    prose.Text = "see what to do with `etcdops members`, for the same cluster"
-	logInHint     prose.Text = "add --user root, and --password-file FILE unless you want to type the password"
-	checkUserHint prose.Text = "check --user and --password-file, or ETCDCTL_USER; the user needs the root role"
+	seeMembers prose.Text = "see what to do with `etcdops members`, for the same cluster"
+	logInHint  prose.Text = "add --user root, and --password-file FILE unless you want to type the password"
 )
 
 // cluster is one reading of the cluster, and the way to its members. It never changes.
@@ -128,7 +127,7 @@ func (c *cluster) usable() error {
 	case c.user.Name == "" && (len(hidden) > 0 || hasAuth): // during NOSPACE, old releases let anybody compact
 		return loginFailure(logInHint, maintenance.ErrNotRoot)
 	case len(hidden) > 0:
-		return loginFailure(checkUserHint, fmt.Errorf("%s refuses the user %s: %s", hidden[0].Name, c.user.Name, hidden[0].Reason))
+		return loginFailure(c.user.Hint(), fmt.Errorf("%s refuses the user %s: %s", hidden[0].Name, c.user.Name, hidden[0].Reason))
 	case c.Evidence().ListUnconfirmed:
 		return console.MarkRetryable(refusal(seeMembers, "can't get the member list, which needs a login and therefore a quorum"))
 	case len(plan.MayBeBlocked(c.Verdict)) > 0:
@@ -155,7 +154,7 @@ func (c *cluster) call(ctx context.Context, m *health.Row, request maintenance.R
 	case errors.Is(err, maintenance.ErrNotRoot):
 		err = loginFailure(logInHint, err)
 	case errors.Is(err, rpctypes.ErrAuthFailed):
-		err = loginFailure(checkUserHint, err)
+		err = loginFailure(c.user.Hint(), err)
 	case errors.Is(err, maintenance.ErrBalanced):
 		err = refusal("run this command where the members' own URLs can be reached, and name all of them with --endpoints", "%w", err)
 	}

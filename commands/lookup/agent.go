@@ -110,7 +110,11 @@ func (s *socket) Measure(ctx context.Context, login remote.Credentials, d time.D
 	m, err := s.agent.Client().Measure(ctx, login, d, metricsURLs(s.agent.finder.memberFiles())...)
 	switch {
 	case errors.As(err, new(*control.RefusedError)) && !errors.Is(err, control.ErrExiting):
-		return nil, console.Fail(console.ExitFailed, fmt.Errorf("get the member list: %w", err), "check --user and --password-file, or leave them out")
+		hint := prose.Text("see the members' state: run this command without --measure")
+		if login.Name != "" {
+			hint = login.Hint()
+		}
+		return nil, console.Fail(console.ExitFailed, fmt.Errorf("get the member list: %w", err), hint)
 	case err != nil:
 		return nil, s.agent.Failure(ctx, err)
 	case len(m.Members) == 0:

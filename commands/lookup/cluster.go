@@ -225,7 +225,7 @@ func (c *cluster) resolve(ctx context.Context, q Question) (*discover.Resolution
 // failure adds an exit code and a hint to the error of a search.
 func (c *cluster) failure(s *search, err error) error {
 	if s.isLoginRefused() {
-		return loginFailure(err)
+		return loginFailure(err, s.sources.Members.Login)
 	}
 	if !s.hasTLSError() {
 		err = prose.AlsoWrap(err, errSilent)
@@ -358,7 +358,6 @@ func collect(ctx context.Context, r *discover.Resolution, inspector *health.Insp
 	return answer
 }
 
-func loginFailure(err error) error {
-	return console.WithReason(console.ReasonLoginFailed,
-		console.Fail(console.ExitNoCluster, err, "check --user and --password-file; spaces and quotes in that file are a part of the password"))
+func loginFailure(err error, login remote.Credentials) error {
+	return console.WithReason(console.ReasonLoginFailed, console.Fail(console.ExitNoCluster, err, login.Hint()))
 }

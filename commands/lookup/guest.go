@@ -148,7 +148,7 @@ func (g *guest) resolve(ctx context.Context, login remote.Credentials) (*discove
 	r, err := discover.Resolve(ctx, sources)
 	switch {
 	case err != nil && errors.Is(r.Explained(), rpctypes.ErrAuthFailed):
-		return nil, nil, loginFailure(err)
+		return nil, nil, loginFailure(err, login)
 	case err != nil:
 		return nil, nil, g.failure(ctx, r, err)
 	}

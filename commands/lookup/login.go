@@ -1,9 +1,11 @@
 package lookup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 
@@ -12,6 +14,7 @@ import (
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
+	"etcdops/commands/lookup/choose"
 	"etcdops/discover/health"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -26,21 +29,65 @@ func LoginFlags() []cli.Flag {
 	}
 }
 
-// Login returns the user and the password from --user and --password-file. If there is a
-// terminal, it asks for a missing password.
-func Login(ctx context.Context, c *console.Console, nameFlag, file string) (user remote.Credentials, err error) {
-	name, password, inLine := strings.Cut(nameFlag, ":")
+// Login returns the login for the values of --user and --password-file. The password is in --user, or else in the file,
+// or else in etcdctl's variables. Otherwise, a terminal asks for it. given selects the command's cluster.
+func (f Finder) Login(ctx context.Context, given config.Given, userFlag, file string) (user remote.Credentials, err error) {
+	etcdctls := config.EtcdctlLogin(f.Getenv)
+	name, password, inLine := strings.Cut(userFlag, ":")
+	if file != "" {
+		name = cmp.Or(name, etcdctls.Name)
+	}
+	user.Name = name
+	isEtcdctlsUser := cmp.Or(etcdctls.Name, name) == name // otherwise, the variables have another user's password
+
 	switch {
 	case name == "" && file != "":
 		err = console.UsageError("add --user NAME", "--password-file requires --user")
-	case password != "" && file != "":
-		c.Notef("--password-file ignored: --user contains a password")
-	case file != "":
-		password, err = readPassword(ctx, file)
-	case name != "" && !inLine:
-		password, err = askPassword(ctx, c, name)
+	case name == "": // the cluster may still ask for a login: see takeEtcdctlLogin
+	case file != "" && password == "":
+		user.Source = "--password-file " + file + ", including any spaces and quotes"
+		user.Password, err = readPassword(ctx, file)
+	case inLine:
+		user.Password, user.Source = password, "--user"
+		if file != "" {
+			f.Notef("--password-file ignored: --user contains a password")
+		}
+	case etcdctls.Password != "" && isEtcdctlsUser && f.maySendEtcdctlPassword(ctx, given):
+		user.Password, user.Source = etcdctls.Password, etcdctls.Source
+	default:
+		user.Password, err = askPassword(ctx, f.Console, name)
 	}
-	return remote.Credentials{Name: name, Password: password}, err
+	return user, err
+}
+
+// maySendEtcdctlPassword is Target.maySendEtcdctlPassword for a command that hasn't chosen its target yet.
+func (f Finder) maySendEtcdctlPassword(ctx context.Context, given config.Given) bool {
+	if !config.EtcdctlNamesCluster(f.Getenv) {
+		return true
+	}
+	quiet := *f.Console // the command's own choice prints the same notes, and reports any error
+	quiet.Stderr = io.Discard
+	t, _ := Finder{&quiet, f.Machine}.ForCluster(ctx, choose.Members, given, remote.Credentials{})
+	if t == nil {
+		return false
+	}
+	t.finder = f
+	return t.maySendEtcdctlPassword(ctx)
+}
+
+// maySendEtcdctlPassword reports whether the password in etcdctl's variables is meant for the target's cluster. If not,
+// it prints a note.
+func (t *Target) maySendEtcdctlPassword(ctx context.Context) bool {
+	f := t.finder
+	if !config.EtcdctlNamesCluster(f.Getenv) || t.Place == choose.EtcdctlVariables {
+		return true
+	}
+	own := t.identify(ctx)
+	isSame := compare(own, f.etcdctlsCluster(ctx, own.tls)) == same
+	if !isSame {
+		f.Notef("%s ignored: etcdctl's variables may name another cluster", config.EtcdctlLogin(f.Getenv).Source)
+	}
+	return isSame
 }
 
 // takeEtcdctlLogin is for a cluster that has asked for a login. It gives the target the login in etcdctl's variables,
@@ -57,13 +104,9 @@ func (t *Target) takeEtcdctlLogin(ctx context.Context) bool {
 		f.Notef("ETCDCTL_USER ignored: it has no password, and ETCDCTL_PASSWORD isn't set")
 		return false
 	}
-	if config.EtcdctlNamesCluster(f.Getenv) {
-		if own := t.identify(ctx); compare(own, f.etcdctlsCluster(ctx, own.tls)) != same {
-			f.Notef("ETCDCTL_USER ignored: etcdctl's variables may name another cluster")
-			return false
-		}
+	if !t.maySendEtcdctlPassword(ctx) {
+		return false
 	}
-
 	t.login = login
 	return true
 }
@@ -104,7 +147,7 @@ func readPassword(ctx context.Context, file string) (string, error) {
 func askPassword(ctx context.Context, c *console.Console, name string) (string, error) {
 	stdin, ok := c.Stdin.(*os.File)
 	if !ok || !c.StdinTTY {
-		return "", console.UsageError("add --password-file FILE", "--user requires a password, and there is no terminal to ask for it")
+		return "", console.UsageError("add --password-file FILE, or export ETCDCTL_USER=NAME:PASSWORD", "--user requires a password, and there is no terminal to ask for it")
 	}
 	fd := int(stdin.Fd())
 	state, err := term.GetState(fd)

@@ -10,6 +10,7 @@ import (
 	"github.com/creack/pty"
 	"golang.org/x/term"
 
+	"etcdops/commands/config"
 	"etcdops/commands/console"
 )
 
@@ -34,7 +35,7 @@ func TestPasswordPromptEnds(t *testing.T) {
 		cancel()
 	}()
 	env := &console.Console{Stdin: terminal, StdinTTY: true, Stderr: io.Discard}
-	if _, err := Login(ctx, env, "root", ""); !errors.Is(err, context.Canceled) || state() != before {
+	if _, err := (Finder{Console: env}).Login(ctx, config.Given{}, "root", ""); !errors.Is(err, context.Canceled) || state() != before {
 		t.Errorf("got %v, and the terminal is restored: %v", err, state() == before)
 	}
 }

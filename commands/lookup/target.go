@@ -62,8 +62,8 @@ func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 		if err == nil || q.ToMaintain || ctx.Err() != nil { // maintenance can't do without the login
 			return asUser, err
 		}
+		t.finder.Notef("%s ignored: %v", t.login.Source, err) // a check doesn't need the login
 		t.login = q.login
-		t.finder.Notef("ETCDCTL_USER ignored: %v", err) // a check doesn't need the login
 	}
 
 	answer.Login = t.login

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/lookup"
@@ -152,7 +153,9 @@ func (cmd *command) logIn(ctx context.Context) (err error) {
 	if cmd.hasLogin {
 		return nil
 	}
-	if cmd.login, err = lookup.Login(ctx, cmd.env, cmd.opts.User, cmd.opts.PasswordFile); err == nil && cmd.login.Name == "" {
+	agent := config.Given{Variables: config.Values{}, Flags: config.Values{}}
+	agent.AddFlag("data-dir", cmd.proxy.DataDir)
+	if cmd.login, err = cmd.finder.Login(ctx, agent, cmd.opts.User, cmd.opts.PasswordFile); err == nil && cmd.login.Name == "" {
 		cmd.login = cmd.proxy.EtcdctlLogin(ctx)
 	}
 	cmd.hasLogin = err == nil

@@ -24,7 +24,7 @@ const troubleHint prose.Text = "see `etcdops help trouble`"
 func (r *Members) LoginFailure() error {
 	for _, m := range r.Rows() {
 		if r.user != "" && m.NeedsUser {
-			err := console.Fail(console.ExitFailed, fmt.Errorf("member %s, for user %s: %s", m.Name, r.user, m.Reason), "check --user and --password-file")
+			err := console.Fail(console.ExitFailed, fmt.Errorf("member %s, for user %s: %s", m.Name, r.user, m.Reason), r.login.Hint())
 			return console.Permanent(console.WithReason(console.ReasonLoginFailed, err))
 		}
 	}

@@ -21,6 +21,7 @@ import (
 	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/remote"
 	"etcdops/discover/source"
 )
 
@@ -40,7 +41,9 @@ type Members struct {
 	join    prose.Text // how the platform adds a member; "" if a promotion does that
 	through string     // see lookup.Members
 	foundIn string     // the sentence that names ConfigFile; "" if a flag has named the cluster instead
-	user    string     // who has logged in, or ""
+	user    string     // the name from --user, or ""
+
+	login remote.Credentials // see lookup.Members
 
 	diagnosis  *diagnosis.Cluster
 	adviser    *adviser
@@ -57,6 +60,7 @@ func membersReport(answers *lookup.Members, d *diagnosis.Cluster, user string, e
 	verdict := d.Verdict
 	r := &Members{Members: answers.Members, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked, diagnosis: d}
 	r.through, r.user, r.restart = answers.Through, user, cmp.Or(answers.Platform, anyPlatform).Restart
+	r.login = answers.Login
 	r.join = cmp.Or(answers.Platform, anyPlatform).Join
 	r.Members.Members = verdict.Members
 	if answers.File != nil {
@@ -192,7 +196,13 @@ func (r *Members) note(page *console.Page, members health.Rows, format string) {
 			m.Reason = "" // an alarm is the cluster's, so it is in the verdict
 		}
 		reason := prose.Of(m.Reason)
-		if m.NeedsUser && m.Status == member.Healthy {
+		switch {
+		case !m.NeedsUser || m.Status != member.Healthy: // the login isn't the problem
+		case r.user != "": // LoginFailure follows, and has the reason
+			reason = ""
+		case r.login.Name != "":
+			reason += ": " + r.login.Hint()
+		default:
 			reason += ": run `etcdops proxy members --user NAME`"
 		}
 		if m.PeerLink == health.LinkUnconfirmed && format != console.FormatWide {

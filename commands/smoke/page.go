@@ -99,17 +99,16 @@ func (s Step) took() string {
 
 // Failure returns an error that names the first step that has failed, or nil. With flags, which are "" or begin
 // with a space, "proxy members" asks the same cluster.
-func (r *Report) Failure(flags string) error {
+func (r *Report) Failure(flags string, login remote.Credentials) error {
 	if r.Passed {
 		return nil
 	}
 	e := r.failed()[0]
 	err := fmt.Errorf("the %s step failed at %s: %w", e.FailedStep, e.URL, e.cause)
-	err = console.FailHintOnly(console.ExitFailed, err, e.hint(flags))
 	if errors.Is(err, rpctypes.ErrAuthFailed) {
-		return console.Permanent(console.WithReason(console.ReasonLoginFailed, err))
+		return console.Permanent(console.WithReason(console.ReasonLoginFailed, console.FailHintOnly(console.ExitFailed, err, login.Hint())))
 	}
-	return console.WithReason(console.ReasonCheckFailed, err)
+	return console.WithReason(console.ReasonCheckFailed, console.FailHintOnly(console.ExitFailed, err, e.hint(flags)))
 }
 
 func (e Endpoint) hint(flags string) prose.Text {
@@ -122,8 +121,6 @@ func (e Endpoint) hint(flags string) prose.Text {
 		return prose.F("another etcd has taken this port: save any keys that clients have written there, and stop it; then see: `etcdops proxy status%s`", flags)
 	case isRefusal(err) && e.FailedStep == Lease:
 		return "if this proxy is meant to be read-only, add --read-only"
-	case errors.Is(err, rpctypes.ErrAuthFailed):
-		return "check --user and --password-file, or ETCDCTL_USER"
 	case remote.IsDenied(err):
 		return "use a --user whose role has access to the keys below --prefix"
 	case errors.Is(err, errNotRenewed):

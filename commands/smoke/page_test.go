@@ -43,7 +43,7 @@ func TestScreens(t *testing.T) {
 		if err := c.Print("", r, r.Page(c.Out, "the proxy at localhost:2379")); err != nil {
 			t.Fatal(err)
 		}
-		if err := r.Failure(""); err != nil {
+		if err := r.Failure("", remote.Credentials{Name: "root", Source: "ETCDCTL_USER"}); err != nil {
 			fmt.Fprintf(&screens, "hint: %s\n", console.Hint(err))
 		}
 		fmt.Fprintln(&screens)

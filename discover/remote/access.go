@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"crypto/tls"
 	"time"
+
+	"etcdops/discover/prose"
 )
 
 // callsTimeout is the time limit for all gRPC calls to a nearby member; see Response.CallsLimit.
@@ -43,4 +45,10 @@ func (r Response) CallsLimit() time.Duration { return callsTimeout + 4*r.Took }
 type Credentials struct {
 	Name     string `json:"name"`
 	Password string `json:"password"`
+	Source   string `json:"source,omitempty"` // where the password is from, such as "ETCDCTL_USER"; "" if it was typed
+}
+
+// Hint says what to check if the members refuse the login.
+func (c Credentials) Hint() prose.Text {
+	return prose.F("check the name %s, and the password from %s", c.Name, cmp.Or(c.Source, "the prompt"))
 }

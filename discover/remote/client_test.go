@@ -125,7 +125,7 @@ func TestOpen(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := newFakeMember(t)
 			f.Start()
-			c, id, err := Dialer{Login: Credentials{test.user, test.password}}.Open(t.Context(), test.expected, f.URL)
+			c, id, err := Dialer{Login: Credentials{Name: test.user, Password: test.password}}.Open(t.Context(), test.expected, f.URL)
 			if (err == nil) != (test.open == "") || !strings.HasPrefix(text(err), test.open) {
 				t.Fatalf("Open: %v", err)
 			}
@@ -170,10 +170,10 @@ func TestProbeAndLogIn(t *testing.T) {
 	if _, err := LogIn(t.Context(), c, Credentials{}); !errors.Is(err, ErrNeedsUser) {
 		t.Errorf("without a user: %v", err)
 	}
-	if _, err := LogIn(t.Context(), c, Credentials{"root", "guess"}); !errors.Is(err, rpctypes.ErrAuthFailed) {
+	if _, err := LogIn(t.Context(), c, Credentials{Name: "root", Password: "guess"}); !errors.Is(err, rpctypes.ErrAuthFailed) {
 		t.Errorf("with a wrong password: %v", err)
 	}
-	asRoot, err := LogIn(t.Context(), c, Credentials{"root", "secret"})
+	asRoot, err := LogIn(t.Context(), c, Credentials{Name: "root", Password: "secret"})
 	if err == nil {
 		_, err = c.Status(asRoot, f.URL)
 	}

@@ -273,8 +273,10 @@ func (c *check) logIn(ctx context.Context) {
 func (c *check) refuseLogin() {
 	switch {
 	case c.loginErr == nil: // the login worked, or none is needed
+	case errors.Is(c.loginErr, cluster.ErrWrongPassword):
+		c.refuse(c.user.Hint(), "user %s: %v", c.user.Name, c.loginErr)
 	case c.user.Name != "":
-		c.refuse("check --user and --password-file: the user needs the root role", "user %s: %v", c.user.Name, c.loginErr)
+		c.refuse(cluster.UserHint, "user %s: %v", c.user.Name, c.loginErr)
 	case c.isDryRun && !c.isHidden:
 		c.note("auth is enabled: %s", cluster.UserHint)
 	default:
