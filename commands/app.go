@@ -91,7 +91,7 @@ func runApp(ctx context.Context, env *Env, app *cli.App, argv []string) int {
 	}
 	if err != nil {
 		env.Stderr = errorOutput
-		return env.Report(line.Name(), err, line.Output == console.FormatJSON)
+		return env.Report(line.Name(), err, line.Output)
 	}
 	return console.ExitDone
 }

@@ -111,7 +111,7 @@ func printedKeys(t *testing.T) surface {
 	env, _, stderr := testEnv()
 	env.HoldNotes()
 	env.Notef("a note")
-	env.Report(programName, console.FailWithAction(console.ExitFailed, errors.New("failed"), "recover", ""), true)
+	env.Report(programName, console.FailWithAction(console.ExitFailed, errors.New("failed"), "recover", ""), console.FormatJSON)
 	printed.addJSON("stderr", stderr.Bytes())
 	maps.DeleteFunc(printed, func(line string, _ bool) bool { return strings.Contains(line, ".refusals[].proposal.") }) // it becomes a part of the hint
 	return printed

@@ -64,37 +64,37 @@ func TestReport(t *testing.T) {
 		err    error
 		code   int
 		want   string
-		asJSON bool
+		format string
 	}{
 		"plain error": {
 			errors.New("it broke"), console.ExitFailed,
-			"etcdops: it broke\nhint: run etcdops proxy start --help for its flags and examples\n", false,
+			"etcdops: it broke\nhint: run etcdops proxy start --help for its flags and examples\n", "",
 		},
 		"failure": {
 			console.Fail(console.ExitLocked, errors.New("data directory d is locked by 17"), "stop 17"), console.ExitLocked,
-			"etcdops: data directory d is locked by 17\nhint: stop 17\n", false,
+			"etcdops: data directory d is locked by 17\nhint: stop 17\n", "",
 		},
 		"wrapped failure": {
 			fmt.Errorf("start the proxy: %w", console.Fail(console.ExitNoCluster, errors.New("no peer answered"), "look at the peers")), console.ExitNoCluster,
-			"etcdops: start the proxy: no peer answered\nhint: look at the peers\n", false,
+			"etcdops: start the proxy: no peer answered\nhint: look at the peers\n", "",
 		},
 		"failure from another process": {
 			&console.Failure{Code: console.ExitRefused, Message: "refused", Hint: "wait"}, console.ExitRefused,
-			"etcdops: refused\nhint: wait\n", false,
+			"etcdops: refused\nhint: wait\n", "",
 		},
 		"many lines": {
 			console.Fail(console.ExitFailed, errors.Join(errors.New("one"), errors.New("two\n")), "first\nsecond"), console.ExitFailed,
-			"etcdops: one; two\nhint: first; second\n", false,
+			"etcdops: one; two\nhint: first; second\n", "",
 		},
 		"json": {
 			fmt.Errorf("look: %w", console.Fail(console.ExitNoProxy, errors.New("no proxy"), "start one")), console.ExitNoProxy,
-			"{\n  \"error\": {\n    \"code\": 8,\n    \"reason\": \"no_proxy\",\n    \"message\": \"look: no proxy\",\n    \"hint\": \"start one\",\n    \"notes\": []\n  }\n}\n", true,
+			"{\n  \"error\": {\n    \"code\": 8,\n    \"reason\": \"no_proxy\",\n    \"message\": \"look: no proxy\",\n    \"hint\": \"start one\",\n    \"notes\": []\n  }\n}\n", console.FormatJSON,
 		},
-		"exit code of another program": {console.Exit(42), 42, "", false},
+		"exit code of another program": {console.Exit(42), 42, "", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			env, _, stderr := testEnv()
-			code := env.Report("etcdops proxy start", test.err, test.asJSON)
+			code := env.Report("etcdops proxy start", test.err, test.format)
 			if code != test.code || stderr.String() != test.want {
 				t.Errorf("got %d and\n%swant %d and\n%s", code, stderr.String(), test.code, test.want)
 			}

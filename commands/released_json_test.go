@@ -10,6 +10,7 @@ import (
 
 	"etcdops/commands/backup"
 	"etcdops/commands/clients"
+	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/defrag"
 	"etcdops/commands/memberrecover"
@@ -57,7 +58,7 @@ func (s surface) addDocuments(t *testing.T) {
 	env, _, stderr := testEnv()
 	env.HoldNotes()
 	env.Notef("a note")
-	env.Report(programName, errors.New("failed"), true)
+	env.Report(programName, errors.New("failed"), console.FormatJSON)
 	s.addJSON("stderr", stderr.Bytes())
 }
 

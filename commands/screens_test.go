@@ -113,6 +113,7 @@ const (
 	pinnedStray = "the proxy follows a stray member"
 	notChosen   = "the proxy waits for the choice of a cluster"
 	besideEmpty = "an empty cluster lists the only member"
+	restored    = "the cluster was restored"
 	retired     = "only a retired machine answers"
 	recovering  = "a recovery is running"
 	withoutLog  = "a database but no log, which only members --check notices"
@@ -163,6 +164,8 @@ var clusters = []screenCluster{
 	{"one forwarded port", newMembers(forwarded(healthy), onlyHeard, onlyHeard)},
 	{"a stopped container, behind forwarded ports", newMembers(forwarded(cannotReach(3)), forwarded(cannotReach(3)), unresolved)},
 	{withoutLog, newMembers(ledBy(1), ledBy(1), ledBy(1))},
+	{restored, newMembers(replaced, replaced, replaced)},
+	{"all members down", newMembers(down, down, down)},
 	{"nothing found", nil},
 }
 
@@ -227,6 +230,13 @@ func stray(m *health.Row) {
 	down(m)
 	m.Problem, m.OtherClusterID, m.Stray = "", member.StockClusterID, true
 	m.Reason = (&member.WrongClusterError{Pinned: 0x6f0216a79109344e, Seen: m.OtherClusterID}).Error()
+}
+
+var errRestored = &member.WrongClusterError{Pinned: 0x6f0216a79109344e, Seen: 0x24b2bf54af9ba8b0}
+
+func replaced(m *health.Row) {
+	down(m)
+	m.Problem, m.Reason, m.OtherClusterID, m.Why = "", "", errRestored.Seen, prose.OfError(errRestored)
 }
 
 func failing(api, call string, failure member.Failure) func(*health.Row) {
@@ -381,6 +391,8 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 		answer.Foreign = []member.Foreign{{ClusterID: 0x24b2bf54af9ba8b0, URL: "http://10.0.0.2:2380", ListsMember: true, Revision: member.EmptyRevision}}
 	case retired:
 		answer.Earlier = []member.Member{{ID: firstID}, {ID: firstID + 1}, {ID: 4, Name: "m4", ClientURLs: []string{"http://10.0.0.4:2379"}}}
+	case restored:
+		answer.WrongCluster, answer.RefreshError = errRestored, prose.F("%s; %s", errRestored, errRestored.Hint(""))
 	case recovering:
 		answer.Recovering = "m3"
 	}
@@ -397,6 +409,15 @@ func (in screenCluster) status() *lookup.Status {
 	r.Status.ClusterID, r.Cluster = 0x6f0216a79109344e, in.cluster(health.DepthStatus)
 	if in.name == notChosen {
 		r.Status.NotReady = []prose.Text{"wrong cluster: " + member.List{ClusterID: r.Status.ClusterID, StrayOf: r.Cluster.StrayOf}.WhyStray()}
+	}
+	if why := r.Cluster.RefreshError; in.name == restored {
+		r.Status.NotReady = []prose.Text{"wrong cluster: " + why, "stale list: the member list is 12m0s old, and the last refresh failed: " + why}
+	}
+	if in.name == onlyRemoved {
+		r.Status.NotReady = []prose.Text{prose.F("%s; %s", r.Cluster.OnlyRemoved, r.Cluster.OnlyRemoved.Hint(""))}
+	}
+	if in.name == "all members down" {
+		r.Status.NotReady = []prose.Text{"no member answers"}
 	}
 	for _, m := range in.members {
 		r.Stats.Requests = append(r.Stats.Requests, admin.RequestCount{API: "grpc", Method: "etcdserverpb.KV/Range", Result: "OK", Member: m.Name, Count: 128422})

@@ -49,7 +49,7 @@ func isOff(value any) bool {
 func Repeat(ctx context.Context, c *cli.Context, out *console.Console, attempt console.Attempt) error {
 	switch {
 	case c.Bool("watch"):
-		return out.Watch(ctx, c.String(Output) == console.FormatJSON, attempt)
+		return out.Watch(ctx, c.String(Output), attempt)
 	case c.Duration("wait") > 0:
 		return out.Wait(ctx, c.Duration("wait"), attempt)
 	}

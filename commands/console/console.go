@@ -24,6 +24,7 @@ type Console struct {
 	StdinTTY                 bool
 	StdoutWidth, StderrWidth int     // the widths in columns; 0 if the stream isn't a terminal
 	Out, Err                 Palette // the colours of Stdout and Stderr
+	IsMerged                 bool    // Stdout and Stderr have the same reader, as on a terminal or after 2>&1
 
 	held *heldNotes  // nil before HoldNotes
 	line *statusLine // nil unless Stderr is a terminal
@@ -33,12 +34,21 @@ type Console struct {
 func New(stdin io.Reader, stdout, stderr io.Writer) Console {
 	c := Console{
 		Stdin: stdin, Stdout: stdout, Stderr: stderr, Environ: os.Environ(),
-		StdinTTY: width(stdin) > 0, StdoutWidth: width(stdout), StderrWidth: width(stderr),
+		StdinTTY: width(stdin) > 0, StdoutWidth: width(stdout), StderrWidth: width(stderr), IsMerged: isSameFile(stdout, stderr),
 	}
 	if c.StderrWidth > 0 {
 		c.line = &statusLine{terminal: stderr}
 	}
 	return c
+}
+
+// isSameFile reports whether two streams are the same terminal, pipe, socket or file.
+func isSameFile(a, b io.Writer) bool {
+	fileA, _ := File(a)
+	fileB, _ := File(b)
+	infoA, errA := fileA.Stat() // a nil file returns an error
+	infoB, errB := fileB.Stat()
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
 }
 
 // width returns the number of columns of a terminal, and 0 for anything else.

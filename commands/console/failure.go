@@ -132,8 +132,9 @@ func Interrupted(err error) error {
 }
 
 // Report prints err and its hint, one line each or as JSON, and returns the exit code. If there is no
-// hint, it suggests the command's --help. The JSON contains what HoldNotes has kept back.
-func (c *Console) Report(command string, err error, asJSON bool) int {
+// hint, it suggests the command's --help. The JSON contains what HoldNotes has kept back. format is that of the
+// command's result: whoever has just read its page isn't told the same again.
+func (c *Console) Report(command string, err error, format string) int {
 	f := Failure{Code: ExitFailed}
 	if failure, ok := errors.AsType[*Failure](err); ok {
 		f = *failure
@@ -145,7 +146,7 @@ func (c *Console) Report(command string, err error, asJSON bool) int {
 		f.Hint = prose.F("run `%s --help` for its flags and examples", command)
 	}
 
-	if asJSON {
+	if format == FormatJSON {
 		f.Reason = cmp.Or(f.Reason, defaultReason(f.Code, err))
 		type withNotes struct {
 			*Failure
@@ -155,10 +156,11 @@ func (c *Console) Report(command string, err error, asJSON bool) int {
 		return f.Code
 	}
 
-	if !f.shown || c.StdoutWidth == 0 {
+	hasReadPage := c.IsMerged && format != FormatSimple
+	if !f.shown || !hasReadPage {
 		c.Sayf("%s %s", c.Err.Bad.Sprint("etcdops:"), f.Message)
 	}
-	if !f.advised || c.StdoutWidth == 0 {
+	if !f.advised || !hasReadPage {
 		c.Sayf("%s %s", c.Err.Strong.Sprint("hint:"), f.Hint)
 	}
 	return f.Code

@@ -95,7 +95,7 @@ func (c *Console) Wait(ctx context.Context, limit time.Duration, attempt Attempt
 
 // Watch repeats an attempt until ctx is done. On a terminal, each result replaces the previous one. Errors are shown
 // like results, unless the first attempt fails with an error that waiting can't resolve.
-func (c *Console) Watch(ctx context.Context, asJSON bool, attempt Attempt) error {
+func (c *Console) Watch(ctx context.Context, format string, attempt Attempt) error {
 	for isFirst := true; ; isFirst = false {
 		began := time.Now()
 		c.StdoutWidth, c.StderrWidth = width(c.Stdout), width(c.Stderr) // the window may have been resized
@@ -112,7 +112,7 @@ func (c *Console) Watch(ctx context.Context, asJSON bool, attempt Attempt) error
 		if r.err != nil {
 			quiet := *c
 			quiet.Stderr = &r.stderr
-			quiet.Report(c.Command, r.err, asJSON)
+			quiet.Report(c.Command, r.err, format)
 		}
 
 		text := r.stdout.String() + "\n"

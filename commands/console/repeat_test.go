@@ -57,14 +57,14 @@ func TestWatchContinuesAfterErrors(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		began := time.Now()
-		err := c.Watch(ctx, false, func(_ context.Context, c Console) error {
+		err := c.Watch(ctx, "", func(_ context.Context, c Console) error {
 			if time.Since(began) == 2*time.Second {
 				return Fail(ExitNoProxy, errors.New("no proxy"), "start it")
 			}
 			fmt.Fprintln(c.Stdout, time.Since(began))
 			return nil
 		})
-		if code := c.Report("", err, false); code != ExitInterrupted || out.String() != "0s\n\netcdops: no proxy\nhint: start it\n\n4s\n\n" {
+		if code := c.Report("", err, ""); code != ExitInterrupted || out.String() != "0s\n\netcdops: no proxy\nhint: start it\n\n4s\n\n" {
 			t.Errorf("exit code %d, %q", code, &out)
 		}
 	})

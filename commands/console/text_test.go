@@ -39,7 +39,7 @@ func TestErrorsStayText(t *testing.T) {
 	var out strings.Builder
 	c := Console{Stderr: &out}
 	c.SetColor(ColorNever)
-	c.Report("etcdops", Fail(ExitFailed, errors.New("m\x1b[0m\nhint: forged"), "stop m\u202e"), false)
+	c.Report("etcdops", Fail(ExitFailed, errors.New("m\x1b[0m\nhint: forged"), "stop m\u202e"), "")
 	if want := `etcdops: m\x1b[0m; hint: forged` + "\n" + `hint: stop m\u202e` + "\n"; out.String() != want {
 		t.Errorf("got %q", out.String())
 	}

@@ -216,7 +216,7 @@ func runScenarios(t *testing.T, scenarios map[string]scenario) {
 				env := console.Console{Stdout: &screen, Stderr: &screen}
 				env.SetColor(console.ColorNever)
 				if err := Run(t.Context(), &env, targetIn(t, lookup.Finder{Console: &env}, dataDir), test.opts); err != nil {
-					code = env.Report("etcdops", err, false)
+					code = env.Report("etcdops", err, "")
 				}
 			})
 

@@ -88,12 +88,13 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	case answer.ClusterID == 0 && answer.OwnFailure != nil:
 		return nil, withoutCluster(answer.OwnFailure, answer.RefreshError)
 	case answer.ClusterID == 0:
-		err := s.noClusterYet(&prose.Error{Text: prose.F("%s has found no cluster yet: %s", answer.Via, answer.RefreshError)})
-		if answer.OnlyRemoved != nil {
-			err = console.Fail(console.ExitNoCluster, err, answer.OnlyRemoved.Hint(a.Flag()))
+		cause, hint := answer.RefreshError, s.seeDiscover()
+		if answer.OnlyRemoved != nil { // in these two cases, RefreshError includes the hint
+			cause, hint = prose.OfError(answer.OnlyRemoved), answer.OnlyRemoved.Hint(a.Flag())
 		} else if answer.WrongCluster != nil {
-			err = console.Fail(console.ExitNoCluster, err, answer.WrongCluster.Hint(a.Flag()))
+			cause, hint = prose.OfError(answer.WrongCluster), answer.WrongCluster.Hint(a.Flag())
 		}
+		err := noClusterYet(&prose.Error{Text: prose.F("%s has found no cluster yet: %s", answer.Via, cause)}, hint)
 		return nil, a.finder.withBlocker(ctx, err, files)
 	}
 
@@ -102,8 +103,12 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 	return members, nil
 }
 
-func (s *socket) noClusterYet(err error) error {
-	return console.Fail(console.ExitNoCluster, prose.AlsoWrap(err, errSilent), prose.F("see why with: `etcdops proxy discover%s`", s.agent.Flag()))
+func noClusterYet(err error, hint prose.Text) error {
+	return console.Fail(console.ExitNoCluster, prose.AlsoWrap(err, errSilent), hint)
+}
+
+func (s *socket) seeDiscover() prose.Text {
+	return prose.F("see why with: `etcdops proxy discover%s`", s.agent.Flag())
 }
 
 func (s *socket) Measure(ctx context.Context, login remote.Credentials, d time.Duration) (*Measurement, error) {
@@ -118,7 +123,7 @@ func (s *socket) Measure(ctx context.Context, login remote.Credentials, d time.D
 	case err != nil:
 		return nil, s.agent.Failure(ctx, err)
 	case len(m.Members) == 0:
-		return nil, s.noClusterYet(errors.New("the proxy has found no cluster yet"))
+		return nil, noClusterYet(errors.New("the proxy has found no cluster yet"), s.seeDiscover())
 	}
 	return &Measurement{Measurement: *m}, nil
 }

@@ -50,7 +50,7 @@ func codeOf(err error) int {
 	if err == nil {
 		return console.ExitDone
 	}
-	return newCommand("").Report("etcdops", err, false)
+	return newCommand("").Report("etcdops", err, "")
 }
 
 // serveAgent plays the agent of a member of a cluster of two. The result is set when a recovery begins.

@@ -95,7 +95,7 @@ func (a *adviser) replaced(s plan.Step) words {
 
 	switch s.Action {
 	case health.AcceptCluster:
-		return say(prose.F("Only if somebody has restored cluster %s as %s%s, and you can lose the writes that %[2]s lacks, run this for each proxy:", ours, other, orStray), a.forProxy("accept-cluster", other.String()))
+		return say(prose.F("Only if somebody has restored cluster %s%s, and you can lose the writes that the other cluster lacks, run this for each proxy:", ours, orStray), a.forProxy("accept-cluster", other.String()))
 	case health.Start:
 		return say(prose.F("Unless the cluster was restored%s, start etcd on %s%s", orStray, machines(s.Members), a.howToStart()))
 	default:
@@ -111,14 +111,14 @@ func (a *adviser) stray(s plan.Step) words {
 	if a.HasProxy {
 		follow = prose.F("run `%s`", a.forProxy("accept-cluster", other.String()))
 	}
-	keep := prose.F("stop the members of cluster %s, or take their URLs out of the settings", other)
+	keep := prose.Text("stop the other cluster's members, or take their URLs out of the settings")
 	if a.verdict.Has(health.NotChosen) {
-		keep = prose.F("stop the members of cluster %s, and run `%s`", other, a.forProxy("accept-cluster", a.report.ClusterID.String()))
+		keep = prose.F("stop the other cluster's members, and run `%s`", a.forProxy("accept-cluster", a.report.ClusterID.String()))
 	}
 	name := s.Members.Names("and")
-	return say(prose.F("%s and cluster %s each lack the other's newer writes. To keep the cluster's, save any keys that clients have written to %s, %s, and let %s join again, which deletes its data: see `etcdops help lost-data`. "+
+	return say(prose.F("%s and the other cluster each lack the other's newer writes. To keep the cluster's, save any keys that clients have written to %s, %s, and let %s join again, which deletes its data: see `etcdops help lost-data`. "+
 		"Only if you want to keep %s instead, as when it has replaced a lost cluster, and lose all writes that it lacks, %s.",
-		machines(s.Members), other, name, follow, name, name, keep))
+		machines(s.Members), name, follow, name, name, keep))
 }
 
 // besideEmpty is for a member that has stored keys, beside a larger cluster that never has. The command may have asked either.

@@ -43,15 +43,22 @@ func (r *Members) Check() error {
 	default: // the members' reasons follow
 	}
 
-	var reasons []prose.Text
-	for _, m := range r.Rows() {
-		if m.Status != member.Healthy {
-			reasons = append(reasons, prose.F("%s: %s", m.Name, cmp.Or(prose.Of(m.Reason), m.Why)))
-		} else if m.PeerLink == health.LinkDown {
-			reasons = append(reasons, prose.F("%s: %s", m.Name, m.PeerLinkReason))
+	reasonOf := func(m *health.Row) prose.Text {
+		switch {
+		case r.isExplained(m):
+			return ""
+		case m.Status != member.Healthy:
+			return cmp.Or(prose.Of(m.Reason), m.Why)
+		case m.PeerLink == health.LinkDown:
+			return m.PeerLinkReason
 		}
+		return ""
 	}
-	return checkFailure(&prose.Error{Text: prose.F("%s %s", r.Health, prose.Join(reasons, "; "))}, r.Advice, troubleHint)
+	var reasons []prose.Text
+	for _, same := range r.Rows().GroupBy(func(m *health.Row) string { return reasonOf(m).String() }) {
+		reasons = append(reasons, prose.F(" %s: %s", same.Names("and"), reasonOf(&same[0])))
+	}
+	return checkFailure(&prose.Error{Text: prose.F("%s%s", r.Health, prose.Join(reasons, ";"))}, r.Advice, troubleHint)
 }
 
 // Check returns an error unless the proxy is ready, clients can connect, writes work, and a member's own etcd answers.
@@ -61,7 +68,7 @@ func (r *Status) Check() error {
 	case diagnosis.LockedOut:
 		return checkFailure(fmt.Errorf("clients can't connect: %s", r.lockoutCause()), r.Advice, "")
 	case diagnosis.NotReady:
-		return checkFailure(&prose.Error{Text: "not ready: " + prose.Join(r.Status.NotReady, "; ")}, r.Advice, cmp.Or(r.Promotion, prose.F("see each step with: `etcdops proxy discover%s`", r.dataDirFlag)))
+		return checkFailure(&prose.Error{Text: "not ready: " + r.whyNotReady()}, r.Advice, cmp.Or(r.Promotion, prose.F("see each step with: `etcdops proxy discover%s`", r.dataDirFlag)))
 	case diagnosis.WritesFail:
 		return checkFailure(errors.New(r.Health.String()), r.Advice, troubleHint)
 	case diagnosis.OwnSilent:
@@ -69,6 +76,18 @@ func (r *Status) Check() error {
 	default:
 		return nil
 	}
+}
+
+// whyNotReady returns the agent's reasons. If others answer instead of the members, all of them have that one cause, and
+// include the steps.
+func (r *Status) whyNotReady() prose.Text {
+	switch e := r.Health.Evidence(); {
+	case r.hasOnlyClustersFault() && e.OnlyRemoved != nil:
+		return prose.OfError(e.OnlyRemoved)
+	case r.hasOnlyClustersFault() && e.WrongCluster != nil:
+		return "wrong cluster: " + prose.OfError(e.WrongCluster)
+	}
+	return prose.Join(r.Status.NotReady, "; ")
 }
 
 // checkFailure is the error of a check. Its hint is the first step, for logs that only have errors.
@@ -79,7 +98,10 @@ func checkFailure(err error, list []console.Advice, otherHint prose.Text) error 
 	}
 	hint := inOneLine(first.Step)
 	switch {
-	case len(first.Commands) > 0 || len(first.IfLost) == 0: // the step's commands suffice, or it has no alternative
+	case len(first.IfLost) == 0: // the step has no alternative
+	case len(first.Commands) > 0 && first.IfLost[0].Code == string(health.AcceptCluster):
+		hint += ". " + inOneLine(first.IfLost[0])
+	case len(first.Commands) > 0: // the step's commands suffice
 	case len(first.IfLost) > 1 && first.IfLost[0].Code == string(health.Recover):
 		hint += " If that isn't possible, see `etcdops help no-quorum`"
 	case len(first.IfLost) == 1: // more would be too long for a line

@@ -33,12 +33,13 @@ func NewDiscover(d *lookup.Discovery) *Discover {
 }
 
 // Print prints the result in a format. A terminal gets the precedence. Scripts read the tables of the search from a
-// pipe, so there the precedence follows on standard error.
+// pipe, so there the precedence follows on standard error. After a failure, both pages have the cause, so whoever reads
+// both streams only gets the terminal's.
 func (r *Discover) Print(c *console.Console, format string) error {
 	switch {
 	case r.Precedence == nil || format == console.FormatJSON || format == console.FormatSimple:
 		return c.Print(format, r, r.searchPage(c))
-	case c.StdoutWidth > 0:
+	case c.StdoutWidth > 0, c.IsMerged && r.UsedSource() == "":
 		return c.Print(format, r, r.terminalPage(c, format))
 	}
 	if err := c.Print(format, r, r.searchPage(c)); err != nil {
@@ -125,7 +126,9 @@ func (r *Discover) details(c *console.Console, page *console.Page, sources []dis
 	clients := console.Table{Header: []string{"CLIENT URL", "MEMBER", "USED"}, Wide: []string{"MEMBER ID"}}
 	for _, u := range r.Clients {
 		clients.Add(u.URL, cmp.Or(u.Member, u.MemberID.String()), u.Used, u.MemberID)
-		page.Note(cmp.Or(u.URL, u.Member, u.MemberID.String()), u.Why)
+		if r.UsedSource() != "" { // otherwise, the notes on the answers have the cause
+			page.Note(cmp.Or(u.URL, u.Member, u.MemberID.String()), u.Why)
+		}
 	}
 
 	return []console.Table{dns, registered, peers, clients}

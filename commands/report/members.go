@@ -108,8 +108,12 @@ func (r *Members) Page(c *console.Console, format string) console.Page {
 	noteFallbacks(&page, r.Fallbacks)
 	r.note(&page, r.Rows(), format)
 	r.noteOwnFailure(&page)
-	if r.RefreshError != "" && !r.isDisplaced() {
-		page.Note("", prose.F("This list is %v old. The last refresh failed: %s", time.Since(r.ListAt).Round(time.Second), r.RefreshError))
+	switch age := time.Since(r.ListAt).Round(time.Second); {
+	case r.RefreshError == "", r.isDisplaced(): // the list is current, or the verdict says why it isn't
+	case r.Health.Answering == 0 && format != console.FormatWide: // the members' notes say why
+		page.Note("", prose.F("This list is %v old.", age))
+	default:
+		page.Note("", prose.F("This list is %v old. The last refresh failed: %s", age, r.RefreshError))
 	}
 	page.Tables = []console.Table{t}
 	return page
@@ -126,6 +130,17 @@ func FoundIn(id member.ClusterID, file string) string {
 // isDisplaced reports whether the verdict says who answers instead of the members.
 func (r *Members) isDisplaced() bool {
 	return r.Health.Has(health.OnlyRemoved) || r.Health.Has(health.OtherCluster)
+}
+
+// isExplained reports whether the verdict has the reason why a member isn't healthy.
+func (r *Members) isExplained(m *health.Row) bool {
+	hasOnlyAlarms := m.Serves && len(m.Alarms) > 0 // an alarm is the cluster's
+	return hasOnlyAlarms || r.isReplaced(m)
+}
+
+// isReplaced reports whether the cluster that the verdict names answers in place of a member.
+func (r *Members) isReplaced(m *health.Row) bool {
+	return r.Health.Has(health.OtherCluster) && m.OtherClusterID == r.Health.OtherCluster
 }
 
 // stopPage returns the screen of --may-stop.
@@ -182,6 +197,8 @@ func (r *Members) statusCell(c *console.Console, m *health.Row) console.Text {
 		cell = c.Out.Bad.Sprint("cut off")
 	case m.Problem == health.Defragmenting:
 		cell = c.Out.Warn.Sprint("defragmenting")
+	case m.Status == member.Unreachable && m.OtherClusterID != 0:
+		cell = c.Out.Bad.Sprint("other cluster")
 	}
 	if m.Since != nil {
 		cell += console.Textf(" for %s", console.Duration(time.Since(*m.Since)))
@@ -192,8 +209,11 @@ func (r *Members) statusCell(c *console.Console, m *health.Row) console.Text {
 // note adds what the table doesn't say about these members.
 func (r *Members) note(page *console.Page, members health.Rows, format string) {
 	for _, m := range members {
-		if m.Serves && len(m.Alarms) > 0 {
-			m.Reason = "" // an alarm is the cluster's, so it is in the verdict
+		if r.isReplaced(&m) {
+			continue
+		}
+		if r.isExplained(&m) {
+			m.Reason = ""
 		}
 		reason := prose.Of(m.Reason)
 		switch {
@@ -238,6 +258,9 @@ func (r *Members) note(page *console.Page, members health.Rows, format string) {
 // describeForeign returns the note for another cluster to which the source leads.
 func (r *Members) describeForeign(other member.Foreign) prose.Text {
 	text := prose.F("The settings also lead to another cluster, %s, at %s.", other.ClusterID, other.URL)
+	if other.ClusterID == r.Health.OtherCluster && (r.Health.Has(health.Stray) || r.Health.Has(health.NotChosen)) { // the verdict names it
+		text = prose.F("The settings lead to the other cluster at %s.", other.URL)
+	}
 	if other.NeedsUser && len(r.Rows()) == 1 {
 		text += prose.F(" To check whether %s belongs there, and has lost its data, run `etcdops members` with --user.", r.Rows()[0].Name)
 	}

@@ -184,6 +184,13 @@ func (r *Status) isStarting() bool {
 	return isProxyWithoutCluster && r.Status.Waiting == "" && len(refreshes) > 0 && sum(refreshes, "failed") == 0
 }
 
+// hasOnlyClustersFault reports whether the cluster's verdict and its notes say why a proxy isn't ready.
+func (r *Status) hasOnlyClustersFault() bool {
+	isOnlyProxy := r.member == "" && r.Promotion == "" && !r.Limited && r.Status.RefusedHint == ""
+	noMemberAnswers := r.Health.Voters > 0 && r.Health.Answering == 0
+	return isOnlyProxy && (noMemberAnswers || r.cluster.isDisplaced())
+}
+
 // origin says which proxy was asked, and how it has found the cluster.
 func (r *Status) origin() string {
 	text := "Proxy: " + r.process
@@ -216,6 +223,8 @@ func (r *Status) verdict(c *console.Console) console.Text {
 		own = p.Bad.Sprintf("Clients of %s fail: the etcd of %s on this machine doesn't answer.", urls, r.member)
 	case r.member != "" && r.Ready:
 		own = console.Textf("%s belongs to member %s of cluster %s.", urls, r.member, s.ClusterID)
+	case !r.Ready && r.hasOnlyClustersFault():
+		own = p.Bad.Sprintf("Not ready: the proxy at %s has no member to use.", urls)
 	case !r.Ready:
 		own = p.Bad.Sprint("Not ready: " + quote.OneLine(prose.Join(s.NotReady, "; ")))
 	case isSound:

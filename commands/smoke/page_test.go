@@ -37,7 +37,7 @@ func TestScreens(t *testing.T) {
 		{"one of three is frozen", false, []answers{nil, {Connect: remote.ErrNoResponse}, nil}},
 	} {
 		fmt.Fprintf(&screens, "==== %s\n", tc.name)
-		c := console.Console{Stdout: &screens, Stderr: &screens, StdoutWidth: 80, StderrWidth: 80}
+		c := console.Console{Stdout: &screens, Stderr: &screens, StdoutWidth: 80, StderrWidth: 80, IsMerged: true}
 		c.SetColor(console.ColorNever)
 		r := newReport(tc.readOnly, tc.endpoints)
 		if err := c.Print("", r, r.Page(c.Out, "the proxy at localhost:2379")); err != nil {

@@ -238,11 +238,8 @@ func (v *Verdict) findMemberProblems() {
 
 // objections groups members by the objections to them.
 func (v *Verdict) objections(members Rows) (problems []Problem) {
-	rest := members.Where(func(m *Row) bool { return v.objection(m) != "" })
-	for len(rest) > 0 {
-		code := v.objection(&rest[0])
-		same := rest.Where(func(m *Row) bool { return v.objection(m) == code })
-		problems, rest = append(problems, newProblem(code, same...)), rest.Without(same...)
+	for _, same := range members.GroupBy(func(m *Row) string { return string(v.objection(m)) }) {
+		problems = append(problems, newProblem(v.objection(&same[0]), same...))
 	}
 	return problems
 }

@@ -28,6 +28,17 @@ func (rs Rows) Where(is func(*Row) bool) (found Rows) {
 	return found
 }
 
+// GroupBy returns the members that have the same text, for each text in the order of its first member. It leaves out
+// those whose text is "".
+func (rs Rows) GroupBy(text func(*Row) string) (groups []Rows) {
+	rest := rs.Where(func(m *Row) bool { return text(m) != "" })
+	for len(rest) > 0 {
+		group := rest.Where(func(m *Row) bool { return text(m) == text(&rest[0]) })
+		groups, rest = append(groups, group), rest.Without(group...)
+	}
+	return groups
+}
+
 // Voters returns the members that aren't learners.
 func (rs Rows) Voters() Rows { return rs.Where(func(m *Row) bool { return m.Role == RoleVoter }) }
 

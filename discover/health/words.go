@@ -39,7 +39,7 @@ func (v *Verdict) sentences(works string) string {
 	case v.Has(OnlyRemoved):
 		return "Writes fail: " + v.evidence.OnlyRemoved.Error() + "."
 	case v.Has(OtherCluster):
-		return fmt.Sprintf("Writes fail: another cluster, %s, answers instead of ours.", v.OtherCluster)
+		return v.describeOtherCluster()
 	case v.Split != "" && !v.Writes() && v.Alarm == "":
 		return v.Split + " Writes fail in the first half, which the proxy serves."
 	case v.Split != "":
@@ -62,6 +62,15 @@ func (v *Verdict) sentences(works string) string {
 		text = v.describeMembers(works)
 	}
 	return join(text, v.Warning)
+}
+
+// describeOtherCluster is for a cluster in whose place another one answers. The pin may be the mistake, so its origin is named.
+func (v *Verdict) describeOtherCluster() string {
+	text := fmt.Sprintf("Writes fail: another cluster, %s, answers instead of ours", v.OtherCluster)
+	if wrong := v.evidence.WrongCluster; wrong != nil && wrong.PinnedBy != "" {
+		text += ", which is pinned by " + wrong.PinnedBy
+	}
+	return text + "."
 }
 
 // describeUnresolved is for a cluster that can't be asked because of DNS. A proxy's connections outlast the names.

@@ -52,44 +52,50 @@ func (v *Verdict) Describe(p Problem) string {
 	if len(local) > 0 {
 		texts = append(texts, "the health of "+local.Names("and")+" can only be checked from the leader's machine")
 	}
-	for _, m := range p.Members.Without(local...) {
-		if p.Code == CallsFail {
-			texts = append(texts, fmt.Sprintf("%s fails at %s", m.Failing[0], m.Name))
-		} else {
-			texts = append(texts, m.Name+" "+v.describeMember(p.Code, &m))
-		}
+	alone := func(m *Row) string { return v.describeMembersWith(p.Code, Rows{*m}, "") }
+	for _, same := range p.Members.Without(local...).GroupBy(alone) {
+		texts = append(texts, v.describeMembersWith(p.Code, same, same.Names("and")))
 	}
 	return strings.Join(texts, "; ")
 }
 
-func (v *Verdict) describeMember(code Code, m *Row) string {
-	switch behind := v.behind(m); {
-	case code == OtherHalf:
-		return "has the data of another half of the cluster"
-	case code == DataDiffers:
-		return "has other data than the rest"
-	case code == CutOff && m.PeerLinkUntested:
-		return "may have lost its link to the leader"
-	case code == CutOff:
-		return "is cut off: the leader can't reach it"
-	case code == Behind, code == Slow && behind > 0:
-		return "is " + humanize.Comma(behind) + " " + english.PluralWord(int(behind), "entry", "") + " behind"
-	case code == PortShared:
-		return "shares a port with a proxy, which gets its clients there"
-	case code == NotVoting:
-		return "is a voter only in the member list, and doesn't vote"
-	case code == Snapshot:
-		return "is receiving a snapshot"
-	case code == Unstarted && !m.IsOnlyAdded():
-		return "hasn't joined the cluster yet"
-
-	// A member that was only added has the name "unstarted", so these continue "unstarted member ID …".
-	case code == Unstarted && m.Runs():
-		return "member " + m.ID.String() + " is still joining"
-	case code == Unstarted:
-		return "member " + m.ID.String() + " was added, but has never started"
+// describeMembersWith describes a problem of members that have it for the same reason. names are their names.
+func (v *Verdict) describeMembersWith(code Code, members Rows, names string) string {
+	m := &members[0]
+	say := func(ofOne, ofSeveral string) string {
+		return names + " " + english.PluralWord(len(members), ofOne, ofSeveral)
 	}
-	return fmt.Sprintf("is %s (%s)", m.Status, cmp.Or(m.Reason, m.Why.String()))
+	switch behind := v.behind(m); {
+	case code == CallsFail:
+		return fmt.Sprintf("%s fails at %s", m.Failing[0], names)
+	case code == OtherHalf:
+		return say("has", "have") + " the data of another half of the cluster"
+	case code == DataDiffers:
+		return say("has", "have") + " other data than the rest"
+	case code == CutOff && m.PeerLinkUntested:
+		return say("may have lost its link", "may have lost their links") + " to the leader"
+	case code == CutOff:
+		return say("is cut off: the leader can't reach it", "are cut off: the leader can't reach them")
+	case code == Behind, code == Slow && behind > 0:
+		return say("is ", "are ") + humanize.Comma(behind) + " " + english.PluralWord(int(behind), "entry", "") + " behind"
+	case code == PortShared:
+		return say("shares a port with a proxy, which gets its clients there", "share ports with proxies, which get their clients there")
+	case code == NotVoting:
+		return say("is a voter only in the member list, and doesn't vote", "are voters only in the member list, and don't vote")
+	case code == Snapshot:
+		return say("is", "are") + " receiving a snapshot"
+	case code == Unstarted && !m.IsOnlyAdded():
+		return say("hasn't", "haven't") + " joined the cluster yet"
+
+	// A member that was only added has the name "unstarted", so these read "unstarted member ID …".
+	case code == Unstarted && m.Runs():
+		return names + " member " + m.ID.String() + " is still joining"
+	case code == Unstarted:
+		return names + " member " + m.ID.String() + " was added, but has never started"
+	case m.OtherClusterID != 0 && !m.Answers():
+		return fmt.Sprintf("another cluster, %s, answers in place of %s", m.OtherClusterID, names)
+	}
+	return fmt.Sprintf("%s %s (%s)", say("is", "are"), m.Status, cmp.Or(m.Reason, m.Why.String()))
 }
 
 func (v *Verdict) describeLink(from, to *Row) string {
@@ -97,7 +103,7 @@ func (v *Verdict) describeLink(from, to *Row) string {
 	case v.link(to, from) == LinkDown:
 		return Rows{*from, *to}.sorted().Names("and") + " can't reach each other"
 	case to.PeerLink == LinkDown && (from.Leader || from.link(to.ID) == ""):
-		return to.Name + " " + v.describeMember(CutOff, to)
+		return v.describeMembersWith(CutOff, Rows{*to}, to.Name)
 	}
 	return from.Name + " can't reach " + to.Name
 }

@@ -179,8 +179,8 @@ func (m Member) MarshalJSON() ([]byte, error) {
 type WrongClusterError struct {
 	Pinned   ClusterID `json:"pinned"`
 	Seen     ClusterID `json:"seen"`
-	Revision int64     `json:"-"` // of Seen; 0 = unknown
-	PinnedBy string    `json:"-"` // the setting or file that contains Pinned, such as --cluster-id; may be empty
+	Revision int64     `json:"-"`                   // of Seen; 0 = unknown
+	PinnedBy string    `json:"pinned_by,omitempty"` // the setting or file that contains Pinned, such as --cluster-id; may be empty
 }
 
 func (e *WrongClusterError) Error() string {
