@@ -92,6 +92,9 @@ func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {
 	if c.file != nil { // also if its member has been removed
 		answer.Platform = c.file.Platform
 	}
+	if own := cmp.Or(c.file, c.alsoMembers); own != nil && own.IsMember() {
+		answer.EtcdConfig = own.ConfigFile
+	}
 	c.finder.addLocal(ctx, answer, c.memberFiles())
 	hasMemberList := r.Members[0].ID != 0 // auth may hide it
 	if c.file != nil && c.file.ListsItself() && hasMemberList && answer.fileID == 0 {

@@ -72,6 +72,7 @@ func addPlatform(answer *Members, installed []*platform.Etcd) {
 		isIt := func(file *platform.Etcd) bool { return file.Is(memberOf(&m)) || (m.ID == 0 && file.IsAt(m.ClientURLs)) }
 		if n := slices.IndexFunc(installed, isIt); n >= 0 && answer.Own == nil && !m.Promoting {
 			answer.Platform = installed[n].Platform
+			answer.EtcdConfig = cmp.Or(installed[n].ConfigFile, answer.EtcdConfig)
 		}
 	}
 }

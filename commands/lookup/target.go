@@ -170,6 +170,9 @@ type Members struct {
 	Platform *platform.Platform // the platform of this machine's member, or else of File; may be nil
 	Blocker  *Blocker           // nil unless a proxy has the port of this machine's member
 
+	// EtcdConfig is the platform.Etcd.ConfigFile of that member. Advice assumes that the others are set up alike.
+	EtcdConfig string
+
 	IsFileHere bool // the member's file is in a platform's place, so it isn't a copy from another machine
 
 	fileID member.MemberID // the member that a file describes, or 0

@@ -27,6 +27,10 @@ type Etcd struct {
 	IsYAML   bool      // it is in the format of a proxy's config file
 	Err      error     // why the file can't be used, with an exit code and a hint
 
+	// ConfigFile is the config file in which the operator keeps the settings, or "". With it, etcd ignores all other
+	// flags and variables. It is Path, or the file that a flag or a variable there names.
+	ConfigFile string
+
 	Image      string // the image of etcd's container; "" unless the file is a manifest
 	RunsAsRoot bool   // the file is a manifest that names no user
 

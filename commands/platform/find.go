@@ -65,6 +65,9 @@ func (e *Etcd) completed() *Etcd {
 	if e.Platform == kubeadm {
 		e.Platform = kubeadmFor(e)
 	}
+	if e.Platform != nil && e.Platform.inDataDir { // the platform writes that file again at each start
+		e.ConfigFile = ""
+	}
 	return e
 }
 

@@ -33,11 +33,13 @@ func (e *Etcd) parse(root string, content []byte) (err error) {
 		err = e.parseVariables(file)
 	default:
 		e.IsYAML = true
+		e.ConfigFile = e.Path
 		err = e.parseConfig(file)
 	}
 	if named := e.values[config.FileFlag]; named.Text != "" && err == nil {
 		named = paths.find(named)
 		paths.dirs = slices.Insert(paths.dirs, 1, filepath.Dir(named.Text))
+		e.ConfigFile = named.Text
 		err = e.readConfig(named)
 	}
 	e.values.MapPaths(paths.find)

@@ -93,8 +93,11 @@ var kubeadm = &Platform{
 // lacks the CA's key.
 func kubeadmFor(e *Etcd) *Platform {
 	p := *kubeadm
-	p.Recover = prose.F("copy %s, add --force-new-cluster to etcd.yaml in /etc/kubernetes/manifests, and remove that flag as soon as etcd serves",
-		cmp.Or(e.values["data-dir"].Text, "etcd's data directory"))
+	dataDir := cmp.Or(e.values["data-dir"].Text, "etcd's data directory")
+	p.Recover = prose.F("copy %s, add --force-new-cluster to etcd.yaml in /etc/kubernetes/manifests, and remove that flag as soon as etcd serves", dataDir)
+	if e.ConfigFile != "" { // the kubelet doesn't watch that file
+		p.Recover = prose.F(`copy %s, add the line "force-new-cluster: true" to %s, restart etcd (%s), and remove that line as soon as etcd serves`, dataDir, e.ConfigFile, p.Restart)
+	}
 	if !datadir.Exists(filepath.Join(filepath.Dir(e.Path), "kube-apiserver.yaml")) {
 		p.Renew = "make new ones where the CA's key is, and copy them to all members before any etcd restarts" + seeHelp
 		p.Join = "with etcdctl's member add" + seeHelp

@@ -31,7 +31,8 @@ type caller struct {
 	Platform *platform.Platform
 	Blocker  *lookup.Blocker
 
-	ServerName     string // see lookup.Members
+	EtcdConfig     string // see lookup.Members
+	ServerName     string
 	NeedsEndpoints bool
 	LacksEtcdctl   bool
 }

@@ -17,7 +17,7 @@ func (a *adviser) unstarted(members health.Rows) words {
 	const ifItExits = "If etcd exits there, its log says why:"
 	switch {
 	case len(members.Where((*health.Row).IsOnlyAdded)) == 0:
-		return say(prose.F("Start etcd on %s, with the same --initial-cluster or discovery token as the others. "+ifItExits, machines(members)), a.platform.Log)
+		return say(prose.F("Start etcd on %s, with the same %s or discovery token as the others. "+ifItExits, machines(members), a.setting("initial-cluster")), a.platform.Log)
 	case len(members.Voters()) == 0:
 		return say(prose.F("%sStart etcd for %s, unless a promotion is running there. "+ifItExits, a.takenName(), newMembers(members)), a.platform.Log)
 	}
@@ -31,7 +31,7 @@ func (a *adviser) takenName() prose.Text {
 	if taken == "" {
 		return ""
 	}
-	return prose.F("This machine's etcd has the name %s, which is taken: give it another --name (ETCD_NAME). ", taken)
+	return prose.F("This machine's etcd has the name %s, which is taken: give it another %s. ", taken, a.setting("name"))
 }
 
 // howToJoin ends a sentence about an etcd that was started as a new cluster by mistake. For list, see plan.ListToJoin.
@@ -42,32 +42,38 @@ func (a *adviser) howToJoin(list []member.Member) prose.Text {
 	case list == nil:
 		return "stop that etcd, and let it join as a new member, with member remove and member add: see `etcdops help lost-data`"
 	}
-	return "stop that etcd, move its data directory aside, and start it with " + joinFlags(list)
+	return "stop that etcd, move its data directory aside, and start it with " + a.joinSettings(list)
 }
 
 // firstStart says what a member needs that is listed as added, but not started.
 func (a *adviser) firstStart() prose.Text {
 	readLog := prose.F("If etcd exits there, read its log (`%s`). ", a.platform.Log) // below the flags, a command would look like one of them
 	if list := plan.ListToJoin(a.verdict); list != nil {
-		return readLog + "A new member needs an empty data directory, unless you have just restored a snapshot there. Give it " + joinFlags(list)
+		return readLog + "A new member needs an empty data directory, unless you have just restored a snapshot there. Give it " + a.joinSettings(list)
 	}
 	return readLog + "If a new member has already run, or was restored, keep its data. Otherwise, use the settings that member add has printed."
 }
 
-// joinFlags ends a sentence with the flags for joining a cluster. etcd needs every member in --initial-cluster, each
+// joinSettings ends a sentence with the settings for joining a cluster. etcd needs every member in --initial-cluster, each
 // under a different name, so a name that is missing or taken gets a placeholder.
-func joinFlags(list []member.Member) prose.Text {
+func (a *adviser) joinSettings(list []member.Member) prose.Text {
 	var entries, placeholders []string
 	var note prose.Text
 	for n, m := range list {
 		if m.Name == "" || slices.ContainsFunc(list[:n], func(earlier member.Member) bool { return earlier.Name == m.Name }) {
 			m.Name = "NAME" + strconv.Itoa(n+1)
 			placeholders = append(placeholders, m.Name)
-			note = prose.F(" (replace %s with the --name of the member at that URL, which must be unique)", strings.Join(placeholders, " or "))
+			note = prose.F(" (replace %s with the name of the member at that URL, which must be unique)", strings.Join(placeholders, " or "))
 		}
 		for _, peerURL := range m.PeerURLs {
 			entries = append(entries, m.Name+"="+peerURL)
 		}
 	}
-	return prose.F("these flags, instead of any ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_STATE variables%s: `%s`", note, console.Quote("--initial-cluster-state", "existing", "--initial-cluster", strings.Join(entries, ",")))
+
+	initialCluster := strings.Join(entries, ",")
+	if a.EtcdConfig != "" {
+		return prose.F(`these keys in %s, instead of their old values%s: initial-cluster-state: "existing" and initial-cluster: %q`, a.EtcdConfig, note, initialCluster)
+	}
+	return prose.F("these flags, instead of any ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_STATE variables, or as keys if it reads a config file%s: `%s`",
+		note, console.Quote("--initial-cluster-state", "existing", "--initial-cluster", initialCluster))
 }

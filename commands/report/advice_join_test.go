@@ -25,7 +25,7 @@ func TestEmptyStartNeedsCurrentList(t *testing.T) {
 }
 
 func TestJoinFlagsKeepMembersApart(t *testing.T) {
-	got := joinFlags([]member.Member{{Name: "m", PeerURLs: []string{"a", "b"}}, {Name: "m", PeerURLs: []string{"c"}}, {PeerURLs: []string{"d"}}})
+	got := new(adviser).joinSettings([]member.Member{{Name: "m", PeerURLs: []string{"a", "b"}}, {Name: "m", PeerURLs: []string{"c"}}, {PeerURLs: []string{"d"}}})
 	if !strings.HasSuffix(got.String(), " m=a,m=b,NAME2=c,NAME3=d") {
 		t.Errorf("got %s", got)
 	}

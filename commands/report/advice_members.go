@@ -37,13 +37,14 @@ func (a *adviser) absent(s plan.Step) words {
 	case s.Action == health.Wait:
 		return say(prose.F("Other members hear from %s, so etcd runs, and is catching up, being defragmented or waiting for its disk. Wait with the command below. If the wait times out, read etcd's log there.", on), a.wait("5m"))
 	case s.Action == health.Reach && s.Cause == health.Unusable && s.Members[0].AdvertisesProxy:
-		return say(prose.F("On %s, set --advertise-client-urls to the member's own address, instead of this proxy's. The member's --listen-client-urls must include the new address.", on))
+		return say(prose.F("On %s, set %s to the member's own address, instead of this proxy's. The member's %s must include the new address.",
+			on, a.setting("advertise-client-urls"), a.setting("listen-client-urls")))
 	case s.Action == health.Reach && s.Cause == health.Unusable && s.Members[0].LocalURL:
-		return say(prose.F("Unless local client URLs are intended, as with k0s, give %s the machine's own address in --advertise-client-urls and --listen-client-urls.", on))
+		return say(prose.F("Unless local client URLs are intended, as with k0s, give %s the machine's own address in %s.", on, a.setting("advertise-client-urls", "listen-client-urls")))
 	case s.Action == health.Reach && len(s.Members.Without(a.verdict.With(health.NoAddress)...)) == 0:
 		return say(a.unresolved(s), console.Quote("getent", "hosts", cmp.Or(host, "localhost")))
 	case s.Action == health.Reach && s.Cause == health.Unusable:
-		return say(signOfLife(s.Members) + " But this machine can't reach the client URL: check the address, etcd's --listen-client-urls and the firewall.")
+		return say(prose.F("%s But this machine can't reach the client URL: check the address, etcd's %s and the firewall.", signOfLife(s.Members), a.setting("listen-client-urls")))
 	case s.Cause == health.Stopped:
 		return say(prose.F("Start etcd on %s%s If etcd already runs there, check the firewall. To see why etcd has stopped, run there:", on, a.howToStart()), a.platform.Log)
 	case s.Cause == health.NoConnection:
@@ -69,7 +70,7 @@ func (a *adviser) unresolved(s plan.Step) prose.Text {
 	case runs && mayBeForwarded:
 		return prose.F("%s But the %s. %s Otherwise, check DNS:", signOfLife(s.Members), unknown, forward)
 	case runs:
-		return prose.F("%s But the %s. Check DNS, and etcd's --advertise-client-urls:", signOfLife(s.Members), unknown)
+		return prose.F("%s But the %s. Check DNS, and etcd's %s:", signOfLife(s.Members), unknown, a.setting("advertise-client-urls"))
 	case mayBeForwarded:
 		return prose.F("%s may run, but the %s. %s Otherwise, check that %s", names, unknown, forward, exists)
 	}
@@ -114,7 +115,7 @@ func (a *adviser) links(s plan.Step) words {
 	case s.Cause == health.CutOff && first.PeerLinkUntested:
 		return say(prose.F("etcd sometimes reports a working link as lost. To test the link to %s, and to see what to do:", first.Name), a.members())
 	case s.Cause == health.CutOff && first.PeerNoTLS:
-		return say(prose.F("On %s, etcd listens for peers without TLS. It needs https in --listen-peer-urls.", machine(first)))
+		return say(prose.F("On %s, etcd listens for peers without TLS. It needs https in %s.", machine(first), a.setting("listen-peer-urls")))
 	case s.Cause == health.CutOff:
 		_, port := member.HostPort(first.PeerURLs)
 		text := prose.F("Open port %s in the firewall of %s, and check there with ss that etcd doesn't only listen on loopback. If the peer URL is wrong, correct it: `etcdops etcdctl member update %s --peer-urls URL`.",
@@ -179,14 +180,14 @@ func (a *adviser) memberList(s plan.Step) words {
 		return a.unstarted(s.Members)
 	case s.Cause == health.LocalPeerURL:
 		own := m.ReachablePeerURL()
-		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at %s (--listen-peer-urls), and tell the cluster with the command below.", m.Name, listed, own),
+		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at %s (%s), and tell the cluster with the command below.", m.Name, listed, own, a.setting("listen-peer-urls")),
 			a.ctl.Member("update", &m, plan.Flag{Name: "peer-urls", Value: own}))
 	case s.Action == health.SetPeerURL:
 		own := strings.Join(a.report.NewPeerURLs, ",")
 		return say(prose.F("For %s, the cluster has the peer URL %s, but its settings have %s. A new member couldn't reach it, and writes would stop. Before you add one, correct the cluster:", m.Name, listed, own),
 			a.ctl.Member("update", &m, plan.Flag{Name: "peer-urls", Value: own}))
 	case s.Cause == health.SameName:
-		return say(prose.F("Several members have the name %s, so no member can be added. Give %s another --name.", m.Name, machines(s.Members)))
+		return say(prose.F("Several members have the name %s, so no member can be added. Give %s another %s.", m.Name, machines(s.Members), a.setting("name")))
 	case s.Cause == health.Learner:
 		return say(prose.F("%s is a learner, and doesn't vote. Unless you want a learner, or its promotion is still running, make it a voter:", m.Name), a.ctl.Member("promote", &m))
 	case s.Cause == health.LeftBehind:

@@ -21,6 +21,14 @@ func how(verb string, way prose.Text) prose.Text {
 	return prose.F(" To %s: %s.", verb, way)
 }
 
+// setting names settings of a member, in the form in which they take effect.
+func (a *adviser) setting(names ...string) string {
+	if a.EtcdConfig != "" {
+		return strings.Join(names, " and ") + " in " + a.EtcdConfig
+	}
+	return "--" + strings.Join(names, " and --")
+}
+
 // withLogNote adds what the platform's command for the log leaves out.
 func (a *adviser) withLogNote(w words) words {
 	if note := a.platform.LogNote; note != "" && slices.Contains(w.commands, a.platform.Log) {

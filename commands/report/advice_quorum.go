@@ -66,9 +66,9 @@ func (a *adviser) otherCluster(s plan.Step) words {
 		return say(prose.F("etcd on %s was restored or started as a new cluster, and lacks the writes of cluster %s, which runs on %s. To keep those writes, %s",
 			machines(s.Members), served[0].OtherClusterID, machines(served), a.howToJoin(plan.OtherListToJoin(s.Members, served))))
 	}
-	return say("The members were started with different settings, so they have different cluster IDs. " +
-		"After a restore, keep the data, and restore all members alike: see docs/restore.md. Otherwise, " +
-		"stop them, move their data directories aside, and start all with the same --initial-cluster and --initial-cluster-token.")
+	return say(prose.F("The members were started with different settings, so they have different cluster IDs. "+
+		"After a restore, keep the data, and restore all members alike: see docs/restore.md. Otherwise, "+
+		"stop them, move their data directories aside, and start all with the same %s.", a.setting("initial-cluster", "initial-cluster-token")))
 }
 
 // onlyRemoved is for the members that a recovery has removed, if they are back and the survivors aren't.

@@ -107,7 +107,7 @@ func TestFor(t *testing.T) {
 		},
 		"added, but never started": {
 			members: cluster(survivor(5, 5), func(m *health.Row) { unreachable("")(m); m.Status, m.Name = member.Unstarted, "unstarted" }),
-			want:    "Start etcd for the new member at https://10.0.0.2:2380. If etcd exits there, read its log (journalctl -u 'etcd*' -n 200). A new member needs an empty data directory, unless you have just restored a snapshot there. Give it these flags, instead of any ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_STATE variables (replace NAME2 with the --name of the member at that URL, which must be unique): --initial-cluster-state existing --initial-cluster m1=https://10.0.0.1:2380,NAME2=https://10.0.0.2:2380\nIf the new member's URL is wrong, recover the cluster from m1, which has the newest data that is left." + recoverOn("m1", ""),
+			want:    "Start etcd for the new member at https://10.0.0.2:2380. If etcd exits there, read its log (journalctl -u 'etcd*' -n 200). A new member needs an empty data directory, unless you have just restored a snapshot there. Give it these flags, instead of any ETCD_INITIAL_CLUSTER and ETCD_INITIAL_CLUSTER_STATE variables, or as keys if it reads a config file (replace NAME2 with the name of the member at that URL, which must be unique): --initial-cluster-state existing --initial-cluster m1=https://10.0.0.1:2380,NAME2=https://10.0.0.2:2380\nIf the new member's URL is wrong, recover the cluster from m1, which has the newest data that is left." + recoverOn("m1", ""),
 		},
 		"two members that may be lost": {
 			members: cluster(stopped, full(fine), stopped, full(fine), full(fine)),

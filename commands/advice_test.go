@@ -1,0 +1,89 @@
+package commands
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"etcdops/scripts/testkit/wait"
+)
+
+// These tests follow the advice, with real members.
+
+// The files that make a member read the config file etcd.yml, with which etcd ignores all flags and variables.
+var configFileNamers = map[string]string{
+	"root/etc/default/etcd": "ETCD_CONFIG_FILE=$PWD/etcd.yml",
+	"root/etc/kubernetes/manifests/etcd.yaml": `{apiVersion: v1, kind: Pod, spec: {hostNetwork: true, volumes: [{name: v, hostPath: {path: $PWD}}],
+		containers: [{name: etcd, command: [etcd, --config-file, /v/etcd.yml], volumeMounts: [{name: v, mountPath: /v}]}]}}`,
+}
+
+// writeConfig writes etcd.yml for a member.
+func (s *shell) writeConfig(name, client, peer string, more ...string) {
+	s.write("etcd.yml", append([]string{
+		"name: " + name, "data-dir: $PWD/" + name, "log-level: fatal", "unsafe-no-fsync: true",
+		"listen-client-urls: http://" + client, "advertise-client-urls: http://" + client,
+		"listen-peer-urls: http://" + peer, "initial-advertise-peer-urls: http://" + peer,
+	}, more...)...)
+}
+
+// addMember adds a member to the cluster at $CLIENT.
+func (s *shell) addMember(peer string, isLearner bool) {
+	c, err := clientv3.NewFromURL(s.expand("$CLIENT"))
+	s.must(err)
+	defer c.Close()
+	add := c.MemberAdd
+	if isLearner {
+		add = c.MemberAddAsLearner
+	}
+	_, err = add(s.t.Context(), []string{s.expand("http://" + peer)})
+	s.must(err)
+}
+
+// awaitKeys repeats a command until it names etcd.yml, and returns the keys that it advises, with their values.
+func (s *shell) awaitKeys(line, names string) (keys []string) {
+	s.t.Helper()
+	pattern := regexp.MustCompile(`(` + names + `): ("[^"]*"|\w+)`)
+	wait.Until(s.t, line+" advises keys for etcd.yml", func() bool {
+		got := s.run(line)
+		keys = pattern.FindAllString(got.stdout+got.stderr, -1)
+		return len(keys) > 0 && strings.Contains(got.stdout+got.stderr, s.expand("$PWD/etcd.yml"))
+	})
+	return keys
+}
+
+func TestAdviceForConfigFile(t *testing.T) {
+	for path, content := range configFileNamers {
+		t.Run("join with "+filepath.Base(path), func(t *testing.T) {
+			s := newShell(t)
+			s.startMember()
+			s.write(path, strings.ReplaceAll(content, "\t", " "))
+			s.writeConfig("m2", "$CLIENT2", "$PEER2", "initial-cluster: m1=http://$PEER,m2=http://$PEER2")
+			s.addMember("$PEER2", false)
+
+			keys := s.awaitKeys("etcdops members", "initial-cluster|initial-cluster-state")
+			s.writeConfig("m2", "$CLIENT2", "$PEER2", strings.ReplaceAll(strings.Join(keys, "\n"), "NAME2", "m2"), "")
+			s.start("etcdops etcd --config-file etcd.yml")
+			s.await([]typed{{line: "etcdops members --check"}})
+		})
+	}
+
+	t.Run("recovery of a static pod", func(t *testing.T) {
+		const manifest = "root/etc/kubernetes/manifests/etcd.yaml"
+		s := newShell(t)
+		s.write(manifest, strings.ReplaceAll(configFileNamers[manifest], "\t", " "))
+		s.writeConfig("m1", "$CLIENT", "$PEER", "initial-cluster: m1=http://$PEER")
+		stop := s.start("etcdops etcd --config-file etcd.yml")
+		s.await([]typed{{line: "etcdops members --check"}})
+		s.addMember("$LOST", false)
+
+		keys := s.awaitKeys("etcdops members", "force-new-cluster")
+		stop(os.Kill)
+		s.writeConfig("m1", "$CLIENT", "$PEER", keys...)
+		s.start("etcdops etcd --config-file etcd.yml")
+		s.await([]typed{{line: "etcdops members --check"}})
+	})
+}
