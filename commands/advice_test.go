@@ -1,6 +1,8 @@
 package commands
 
 import (
+	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -9,6 +11,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"etcdops/discover/health"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -86,4 +89,44 @@ func TestAdviceForConfigFile(t *testing.T) {
 		s.start("etcdops etcd --config-file etcd.yml")
 		s.await([]typed{{line: "etcdops members --check"}})
 	})
+}
+
+// The advice about a database that fills is new at each stage: first the history, then the keys.
+func TestAdviceForFillingDatabase(t *testing.T) {
+	s := newShell(t)
+	s.write("root/etc/default/etcd", configFileNamers["root/etc/default/etcd"])
+	s.writeConfig("m1", "$CLIENT", "$PEER", "initial-cluster: m1=http://$PEER", "quota-backend-bytes: 8000000", "backend-batch-limit: 1")
+	stop := s.start("etcdops etcd --config-file etcd.yml")
+	s.await([]typed{{line: "etcdops members --check"}})
+
+	c, err := clientv3.NewFromURL(s.expand("$CLIENT"))
+	s.must(err)
+	defer c.Close()
+	for n := 0; s.memberInJSON().DBSize < 7_000_000; n++ {
+		_, err := c.Put(s.t.Context(), fmt.Sprint(n), strings.Repeat("v", 200_000))
+		s.must(err)
+	}
+
+	keys := s.awaitKeys("etcdops members", "auto-compaction-mode|auto-compaction-retention")
+	if got := s.memberInJSON().CompactRevision; got != -1 || len(keys) != 2 {
+		t.Errorf("got the compact revision %d, and the keys %q", got, keys)
+	}
+	s.await([]typed{{line: "etcdops defrag --compact --allow-downtime --yes"}})
+
+	// The member starts with the advised keys, and with a quota that its live keys nearly fill.
+	s.writeConfig("m1", "$CLIENT", "$PEER", append(keys, fmt.Sprint("quota-backend-bytes: ", s.memberInJSON().DBSize*100/85))...)
+	stop(os.Kill)
+	s.start("etcdops etcd --config-file etcd.yml")
+	s.await([]typed{{line: "etcdops members --check"}})
+	s.check([]typed{
+		{line: "etcdops members", stderr: []string{"quota-backend-bytes", "!auto-compaction"}},
+		{line: "etcdops defrag", stderr: []string{"database-full", "!--compact"}},
+	})
+}
+
+// memberInJSON returns the first row of "members".
+func (s *shell) memberInJSON() health.Row {
+	var document struct{ Members health.Rows }
+	s.must(json.Unmarshal([]byte(s.run("etcdops members -o json").stdout), &document))
+	return document.Members[0]
 }

@@ -130,6 +130,9 @@ var clusters = []screenCluster{
 	{onPromoted, newMembers(down, down, noLeader)},
 	{"database full", newMembers(full(2e8), full(2e8), full(2e8))},
 	{"database full, nothing free", newMembers(full(2e9), full(2e9), full(2e9))},
+	{"database full, never compacted", newMembers(compactedAt(-1, full(2e9)), full(2e9), full(2e9))},
+	{"database full, no history", newMembers(compactedAt(7340211, full(2e9)), full(2e9), full(2e9))},
+	{"database full, behind a load balancer", newMembers(balanced(full(2e9)), hidden, hidden)},
 	{"a learner", newMembers(healthy, learner)},
 	{"a link that etcd counts as lost", newMembers(healthy, misses(3), healthy)},
 	{"one member cut off", newMembers(cannotReach(3), healthy, cutOff)},
@@ -330,6 +333,20 @@ func full(inUse int64) func(*health.Row) {
 	}
 }
 
+func compactedAt(revision int64, change func(*health.Row)) func(*health.Row) {
+	return func(m *health.Row) {
+		change(m)
+		m.CompactRevision = revision
+	}
+}
+
+func balanced(change func(*health.Row)) func(*health.Row) {
+	return func(m *health.Row) {
+		change(m)
+		m.Fallback = "https://lb.example.org:2379"
+	}
+}
+
 func on(name, clientURL string, change func(*health.Row)) func(*health.Row) {
 	return func(m *health.Row) {
 		change(m)
@@ -344,6 +361,7 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 	for i := range members {
 		if depth == health.DepthStatus {
 			members[i].Links, members[i].ReportedDown, members[i].PeerCertificate = nil, nil, nil
+			members[i].CompactRevision = 0
 			if members[i].PeerLink == health.LinkDown {
 				members[i].PeerLinkUntested = true
 				members[i].PeerLinkReason = "etcd reports that the leader has lost its link to http://10.0.0.3:2380 (asked 12s ago, and at most once a minute)"

@@ -11,6 +11,7 @@ import (
 
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
+	"etcdops/discover/prose"
 )
 
 func (r *run) sayf(format string, args ...any) {
@@ -25,7 +26,7 @@ func (r *run) showPlan() {
 		r.showMember(&m)
 	}
 	if crowded := r.cluster.With(health.NearlyFull); r.isIdle() && len(crowded) > 0 {
-		r.sayf("\nThe database of %s is nearly full. To delete the history of all keys, add --compact.", crowded.Names("and"))
+		r.sayf("\nThe database of %s is nearly full. %s", crowded.Names("and"), r.howToMakeRoom())
 	}
 	if len(r.pending()) == 0 {
 		return
@@ -43,6 +44,17 @@ func (r *run) showPlan() {
 	if !r.DryRun {
 		r.sayf("")
 	}
+}
+
+// howToMakeRoom is for a database that has no free space to reclaim.
+func (r *run) howToMakeRoom() prose.Text {
+	switch {
+	case r.cluster.Members.HaveNoHistory():
+		return "It has no history, so delete keys, or raise the quota: see `etcdops help database-full`"
+	case r.cluster.Voters <= 2 && !r.AllowDowntime:
+		return "To delete the history of all keys, add --compact and, as all clients wait meanwhile, --allow-downtime."
+	}
+	return "To delete the history of all keys, add --compact."
 }
 
 func (r *run) describeSteps() string {
@@ -121,6 +133,8 @@ func (r *run) showEnd() {
 	}
 	if crowded := r.cluster.With(health.NearlyFull); len(crowded) > 0 {
 		r.sayf("The database of %s is still nearly full: see `etcdops help database-full`", crowded.Names("and"))
+	} else if r.result.Compacted {
+		r.sayf("The history grows again unless something compacts it regularly. For automatic compaction, see `etcdops help database-full`")
 	}
 	switch done, mark := r.result.names(Defragmented), r.env.Err.Good.Sprint("✓"); {
 	case r.result.Disarmed:

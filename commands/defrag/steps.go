@@ -238,10 +238,10 @@ func (r *run) noRoom(full health.Rows) error {
 		hint = "etcd doesn't defragment learners: `etcdops members` prints the command that removes one; then run this command again"
 	case len(voters.Serving()) == 0:
 		hint = prose.F("run this command on a machine that reaches the client URL of %s", voters[0].Name)
-	case !r.Compact:
+	case !r.Compact && !r.cluster.Members.HaveNoHistory():
 		hint = "to delete the history of all keys, run this command again with --compact"
 	default:
-		hint = "delete keys, or raise --quota-backend-bytes on all members; then run this command again: see `etcdops help database-full`"
+		hint = "delete keys, or raise the quota of all members; then run this command again, with --compact: see `etcdops help database-full`"
 	}
 	return console.WithReason(console.ReasonNoRoom,
 		console.Fail(console.ExitFailed, fmt.Errorf("%w, and writes fail: the database of %s is still full", errNoRoom, full.Names("and")), hint))

@@ -21,6 +21,8 @@ func (a *adviser) full(s plan.Step) words {
 		return say("To see the sizes and the command that makes room, log in:", a.members("--user", "root"))
 	case s.Action == health.Remove:
 		return say(prose.F("etcd doesn't defragment learners, so %s would raise the alarm again. Remove it, and add it again later:", s.Members[0].Name), a.ctl.Member("remove", &s.Members[0]))
+	case s.Defrag == nil:
+		return say(prose.F("To make room, run `etcdops defrag` on a machine that also reaches %s, such as a member's: see `etcdops help database-full`", s.Members.Names("and")))
 	}
 
 	var w words
@@ -35,8 +37,10 @@ func (a *adviser) full(s plan.Step) words {
 		w = say("Defragment the members, and disarm the alarm:", a.defrag(s))
 	case !s.Defrag.Compact:
 		w = say(prose.F("%s can be reclaimed. Defragment the members, and disarm the alarm:", free), a.defrag(s))
+	case a.all.HaveNoHistory():
+		w = a.withoutHistory(s)
 	default:
-		w = say(prose.F("Only %s can be reclaimed without deleting anything. Delete the keys' history, defragment the members, and disarm the alarm (if that isn't enough, see `etcdops help database-full`):", free), a.defrag(s))
+		w = say(prose.F("Only %s can be reclaimed without deleting anything. The command below deletes the keys' history, defragments the members, and disarms the alarm. %s", free, a.afterCompaction()), a.defrag(s))
 	}
 
 	if largest.DBQuota > 0 && s.Action == health.MakeRoom && s.Cause == health.Full {
@@ -53,14 +57,40 @@ func (a *adviser) nearlyFull(s plan.Step) words {
 	if s.Defrag == nil {
 		return say("Make room before writes stop: see `etcdops help database-full`")
 	}
-	text := prose.F("Before writes stop, reclaim the free space in the database file of %s", s.Members.Voters().Serving().Names("and"))
-	if s.Defrag.Compact {
-		text = "Make room before writes stop. This command deletes the keys' history"
+	if s.Defrag.Compact && a.all.HaveNoHistory() {
+		return a.withoutHistory(s)
 	}
+	var downtime prose.Text
 	if s.Defrag.AllowDowntime {
-		text += " (clients may wait meanwhile, and leases may expire)"
+		downtime = " (clients may wait meanwhile, and leases may expire)"
 	}
-	return say(text+":", a.defrag(s))
+	if s.Defrag.Compact {
+		return say(prose.F("Make room before writes stop. The command below deletes the keys' history%s. %s", downtime, a.afterCompaction()), a.defrag(s))
+	}
+	return say(prose.F("Before writes stop, reclaim the free space in the database file of %s%s:", s.Members.Voters().Serving().Names("and"), downtime), a.defrag(s))
+}
+
+// withoutHistory is for a database in which a compaction would delete nothing. etcd only counts the space that the last
+// one has freed after more writes.
+func (a *adviser) withoutHistory(s plan.Step) words {
+	return say(prose.F("No history is left: unless it was compacted just now, the keys themselves fill the database. Delete keys that you don't need, or raise %s on all members (see `etcdops help database-full`). Then run:",
+		a.setting("quota-backend-bytes")), a.defrag(s))
+}
+
+// afterCompaction says what to do if a compaction isn't enough, and how to keep the history from growing again.
+func (a *adviser) afterCompaction() prose.Text {
+	const more prose.Text = "If that isn't enough, see `etcdops help database-full`."
+	if a.platform.ManagesMembers() { // the API server of Kubernetes compacts the history
+		return more
+	}
+	setting := prose.Text("`--auto-compaction-retention 1h`")
+	if a.EtcdConfig != "" { // without the mode in that file, etcd 3.4 and 3.5 don't start
+		setting = prose.F(`auto-compaction-mode: "periodic" and auto-compaction-retention: "1h" in %s`, a.EtcdConfig)
+	}
+	if a.all.WereNeverCompacted() {
+		return prose.F("%s The history has never been compacted, so also give each member %s.", more, setting)
+	}
+	return prose.F("%s Unless something compacts the history regularly, also give each member %s.", more, setting)
 }
 
 // defrag returns the step's "etcdops defrag", for the same cluster.

@@ -26,6 +26,7 @@ func (a *adviser) absent(s plan.Step) words {
 	if s.Members[0].LocalURL {
 		host, port = member.HostPort(s.Members[0].PeerURLs)
 	}
+	detours := a.all.Where(func(m *health.Row) bool { return m.Fallback != "" })
 
 	switch {
 	case s.Action == health.FreePort:
@@ -43,6 +44,9 @@ func (a *adviser) absent(s plan.Step) words {
 		return say(prose.F("Unless local client URLs are intended, as with k0s, give %s the machine's own address in %s.", on, a.setting("advertise-client-urls", "listen-client-urls")))
 	case s.Action == health.Reach && len(s.Members.Without(a.verdict.With(health.NoAddress)...)) == 0:
 		return say(a.unresolved(s), console.Quote("getent", "hosts", cmp.Or(host, "localhost")))
+	case s.Action == health.Reach && s.Cause == health.Unusable && len(detours) > 0:
+		return say(prose.F("%s But this machine only reaches the cluster at %s. Behind a load balancer, that is normal: run this command on a member's machine. Otherwise, check etcd's %s and the firewall.",
+			signOfLife(s.Members), detours[0].Fallback, a.setting("advertise-client-urls")))
 	case s.Action == health.Reach && s.Cause == health.Unusable:
 		return say(prose.F("%s But this machine can't reach the client URL: check the address, etcd's %s and the firewall.", signOfLife(s.Members), a.setting("listen-client-urls")))
 	case s.Cause == health.Stopped:

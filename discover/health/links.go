@@ -230,6 +230,7 @@ func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
 		if row.DBQuota == 0 { // the status only has it since etcd 3.6.6
 			row.DBQuota = l.latest(row.ID).Quota()
 		}
+		row.CompactRevision = l.latest(row.ID).CompactRevision()
 		row.NotVoting = row.Role == RoleVoter && l.latest(row.ID).IsLearner() && !leads(row)
 
 		// Auth hides the status that names a member's leader. Several leaders are a split, which the judge finds by LeaderID.

@@ -41,6 +41,8 @@ type Observation struct {
 	// etcd get into this state after a learner's peer URL was changed (etcd-io/etcd#21694).
 	NotVoting bool `json:"not_voting,omitempty"`
 
+	CompactRevision int64 `json:"compact_revision,omitempty"` // see remote.Metrics.CompactRevision
+
 	isPeerAsked bool // readPeerCertificates has asked its peer port
 	hidesLoss   bool // it reports a link as up that its heartbeats have shown to be dead
 }

@@ -118,6 +118,16 @@ func (r *Row) OnlyNeedsDefrag() bool {
 	return r.DBInUse > 0 && r.DBInUse*100 <= limit*(nearlyFull-10)
 }
 
+// WereNeverCompacted reports whether a member shows that the cluster still has all of its history.
+func (rs Rows) WereNeverCompacted() bool {
+	return slices.ContainsFunc(rs, func(m Row) bool { return m.Serves && m.CompactRevision < 0 })
+}
+
+// HaveNoHistory reports whether a member shows that a compaction would delete nothing.
+func (rs Rows) HaveNoHistory() bool {
+	return slices.ContainsFunc(rs, func(m Row) bool { return m.Serves && m.Revision > 0 && m.CompactRevision >= m.Revision })
+}
+
 // CopySize returns about how much free disk space lets each of the members be defragmented, such as "12 MB".
 func (rs Rows) CopySize() string {
 	var size int64

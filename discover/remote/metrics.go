@@ -82,6 +82,10 @@ func (m Metrics) IsLearner() bool { return m["etcd_server_is_learner"] > 0 }
 // Quota returns the member's space quota in bytes. It is negative without a limit, and 0 if it is unknown.
 func (m Metrics) Quota() int64 { return int64(m["etcd_server_quota_backend_bytes"]) }
 
+// CompactRevision returns the revision before which the history is deleted. It is negative if the history has never been
+// compacted, and 0 if that is unknown.
+func (m Metrics) CompactRevision() int64 { return int64(m["etcd_debugging_mvcc_compact_revision"]) }
+
 // Started returns when the member's process has started, by its own clock. It is in 1970 if that is unknown.
 func (m Metrics) Started() time.Time { return time.UnixMilli(int64(m[startTime] * 1000)) }
 

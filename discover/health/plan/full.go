@@ -18,6 +18,9 @@ func (p *planner) full() {
 		return
 	}
 	if p.defragMustWait() {
+		if !p.Has(health.DataDiffers) && len(MayBeBlocked(p.Verdict)) == 0 { // only this machine can't do it, as behind a load balancer
+			p.add(health.Examine, health.Full, Missed(p.Verdict))
+		}
 		return
 	}
 	crowded := p.With(health.NearlyFull)
