@@ -2,7 +2,9 @@ package config
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -62,6 +64,9 @@ func (c *Config) checkValue(o *option, given Value) error {
 	return given.withLine(flaw)
 }
 
+// ErrMisspeltKey is wrapped by the error for an unknown key if its hint has the right spelling.
+var ErrMisspeltKey = errors.New("misspelt key")
+
 // unknown returns the error for a key on a line.
 func (r *fileReader) unknown(key string, line int) error {
 	if key == "apiVersion" || key == "kind" {
@@ -69,23 +74,38 @@ func (r *fileReader) unknown(key string, line int) error {
 			"%s is a manifest for Kubernetes, not a proxy's config file", r.Path)
 	}
 
-	var names []string
-	for name, o := range r.options {
-		if o.field != nil && name != FileFlag {
-			names = append(names, name)
+	const unknownKey = "%.80s in %s: unknown key"
+	if meant := r.meantKey(key); meant != "" {
+		return prose.AlsoWrap(r.ErrorAt(line, prose.F("did you mean %s?", meant), unknownKey, key, r.Path), ErrMisspeltKey)
+	}
+	return r.ErrorAt(line, "remove this key; valid keys are flag names without the leading dashes: see `etcdops proxy start --help-all`", unknownKey, key, r.Path)
+}
+
+// meantKey returns the key of the proxy or of etcd that an unknown one resembles, or "".
+func (r *fileReader) meantKey(key string) string {
+	plain := fmt.Sprintf("%.80s", strings.ReplaceAll(strings.ToLower(key), "_", "-"))
+	section, name := cutSection(plain)
+
+	// In one of etcd's sections, either part may be misspelt. They are compared apart, because long texts may differ more.
+	names := map[string][]string{}
+	for _, nested := range slices.Sorted(maps.Keys(fileKeys)) {
+		in, below := cutSection(nested)
+		names[in] = append(names[in], below)
+	}
+	if section = flagspec.Nearest(section, slices.Sorted(maps.Keys(names))); section != "" {
+		if near := flagspec.Nearest(name, names[section]); near != "" {
+			return section + "." + near
 		}
 	}
-	slices.Sort(names)
 
-	hint := prose.Text("remove this key; valid keys are flag names without the leading dashes: see `etcdops proxy start --help-all`")
-	plain := fmt.Sprintf("%.80s", strings.ReplaceAll(strings.ToLower(key[strings.LastIndex(key, ".")+1:]), "_", "-"))
-	plain = strings.TrimPrefix(plain, "etcd-") // the name of a variable
-	if _, isFlag := r.options[plain]; isFlag && plain != key && plain != FileFlag {
-		hint = prose.F("did you mean %s?", plain)
-	} else if near := flagspec.Nearest(plain, names); near != "" {
-		hint = prose.F("did you mean %s?", near)
-	}
-	return r.ErrorAt(line, hint, "%.80s in %s: unknown key", key, r.Path)
+	flags := slices.DeleteFunc(slices.Sorted(maps.Keys(r.options)), func(flag string) bool { return flag == FileFlag })
+	return flagspec.Nearest(strings.TrimPrefix(name, "etcd-"), flags) // the prefix is that of a variable
+}
+
+// cutSection splits a key at its last dot. The section is "" for a key that isn't nested.
+func cutSection(key string) (section, name string) {
+	dot := strings.LastIndex(key, ".")
+	return key[:max(dot, 0)], key[dot+1:]
 }
 
 // withLine adds the value's line in its file to a usage error, which may be nil.

@@ -21,7 +21,11 @@ func (f Finder) explain(ctx context.Context, k *facts, used *attempt, tried []*a
 	f.noteEtcdctl(ctx, k, used)
 	f.noteOtherAgents(k)
 	if used.Place == choose.EtcdConfig && k.Config.Owner == choose.OfEtcdOrBroken {
-		f.Notef("the file is read as etcd's, but a proxy would refuse it: %s", prose.OfError(k.refusal))
+		why := prose.OfError(k.refusal)
+		if errors.Is(k.refusal, config.ErrMisspeltKey) { // unlike other hints, this one is also right for etcd
+			why += "; " + console.Hint(k.refusal)
+		}
+		f.Notef("the file is read as etcd's, but a proxy would refuse it: %s", why)
 	}
 	if used.Level == choose.OnlyConfig && k.SourceVariable && !k.Command.Changes() { // before a change, the two are compared
 		f.Notef("the cluster in ETCD_ variables is ignored, because --config-file names one")
