@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/url"
 	"path/filepath"
@@ -96,8 +97,28 @@ func (f Finder) ForClient(ctx context.Context, c *cli.Context, login remote.Cred
 	if slices.ContainsFunc(client.URLs, member.UsesTLS) || slices.ContainsFunc(clientTLSFlags, c.IsSet) {
 		client.Access, err = f.ClientTLS(ctx, values)
 	}
+	if err == nil && client.Agent != "" && client.Access.Settings.Files() == (remote.TLSFiles{}) {
+		f.addAgentsFiles(ctx, client, values)
+	}
 	client.Access.Login = login
 	return client, err
+}
+
+// addAgentsFiles gives a client without TLS files those that the agent has for the members, as "etcdops etcdctl" does, if
+// the listener needs files and this user can read them. A listener whose CA this machine trusts may need none.
+func (f Finder) addAgentsFiles(ctx context.Context, client *Client, values config.Values) {
+	listener := client.URLs[0]
+	if !member.UsesTLS(listener) {
+		return
+	}
+	if _, err := client.Access.InteractiveDialer("").Get(ctx, listener, "/version"); err == nil {
+		return
+	}
+	found, _ := client.target.TLSFor(ctx, listener) // without files, the test reports the TLS error
+	maps.Copy(values, config.AgentValues(map[string]string{"cacert": found.Files.CA, "client-cert-file": found.Files.Cert, "client-key-file": found.Files.Key}, found.Guard))
+	if access, err := f.ClientTLS(ctx, values); err == nil {
+		client.Access = access
+	}
 }
 
 // TakeEtcdctlLogin adds the login in etcdctl's variables to Access, and reports whether it has done so. Call it when

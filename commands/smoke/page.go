@@ -125,7 +125,7 @@ func (e Endpoint) hint(flags string) prose.Text {
 		return "use a --user whose role has access to the keys below --prefix"
 	case errors.Is(err, errNotRenewed):
 		return prose.F("check that each member can resolve the leader's peer URL, and open a new connection to it; see: `etcdops proxy members%s`", flags)
-	case remote.TLSCause(err) != "":
+	case remote.TLSCause(err) != "", errors.As(err, new(remote.SettingError)):
 		return "use the same --cacert, --cert and --key as the endpoint's clients"
 	case errors.Is(err, os.ErrPermission):
 		return "run this command as a user who may connect there"
