@@ -62,7 +62,7 @@ func (r *Report) page(c *console.Console, limit int) console.Page {
 
 	table := console.Table{
 		Header: []string{"CLIENT", "REQ/S", "WRITES/S", "WATCHES", "P99", "MOSTLY"},
-		Wide:   []string{"FAILED", "SENT/S", "RECEIVED/S", "API", "CONNECTIONS", "USER", "CERTIFICATE"},
+		Wide:   []string{"FAILED", "SENT/S", "RECEIVED/S", "API", "CONNECTIONS", "UNIX USER", "CERTIFICATE"},
 	}
 	if r.Keys != nil {
 		table.Header[0], table.Wide = "PREFIX", table.Wide[:4]
