@@ -11,7 +11,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"etcdops/commands/console"
 	"etcdops/discover/health"
+	"etcdops/scripts/testkit/needs"
 	"etcdops/scripts/testkit/wait"
 )
 
@@ -129,4 +131,52 @@ func (s *shell) memberInJSON() health.Row {
 	var document struct{ Members health.Rows }
 	s.must(json.Unmarshal([]byte(s.run("etcdops members -o json").stdout), &document))
 	return document.Members[0]
+}
+
+// A file that root has left in a stopped member's directory is named, whether or not other members answer.
+func TestAdviceForFileOfRoot(t *testing.T) {
+	needs.Root(t)
+	const user = 12345
+	s := newShell(t)
+	s.write("root/etc/default/etcd", configFileNamers["root/etc/default/etcd"])
+	s.writeConfig("m2", "$CLIENT2", "$PEER2", "initial-cluster: m1=http://$PEER,m2=http://$PEER2")
+	s.write("m2/member/snap/db")
+	for _, dir := range []string{"m2", "m2/member", "m2/member/snap"} {
+		s.must(os.Chown(dir, user, user))
+	}
+	named := []string{`m2/member/snap/db .*chown -R 12345: $PWD/m2\b`}
+	s.check([]typed{{line: "etcdops members", code: console.ExitNoCluster, stderr: named}})
+
+	both := " --initial-cluster m1=http://$PEER,m2=http://$PEER2"
+	stop := s.start("etcdops etcd --name m2 --data-dir elsewhere --log-level fatal --unsafe-no-fsync --listen-client-urls http://$CLIENT2 " +
+		"--advertise-client-urls http://$CLIENT2 --listen-peer-urls http://$PEER2 --initial-advertise-peer-urls http://$PEER2" + both)
+	s.startEtcd("m1", "$CLIENT", "$PEER", "--election-timeout 1000"+both)
+	stop(os.Kill)
+	wait.Until(t, "the file is named", func() bool { return len(s.unmet(s.run("etcdops members").stdout, named)) == 0 })
+
+	s.must(os.Chown("m2/member/snap/db", user, user))
+	s.check([]typed{{line: "etcdops members", stdout: []string{"!chown"}}})
+}
+
+// While there is a learner, a promotion is refused. So the way to a third voter is to promote the learner.
+func TestMayStopBesideLearner(t *testing.T) {
+	s := newShell(t)
+	s.startMember()
+	s.addMember("$PEER2", true)
+	s.writeConfig("m2", "$CLIENT2", "$PEER2", "initial-cluster: m1=http://$PEER,m2=http://$PEER2", "initial-cluster-state: existing")
+	s.start("etcdops etcd --config-file etcd.yml")
+	wait.Until(t, "the hint promotes the learner", func() bool {
+		got := s.run("etcdops members --endpoints $CLIENT --may-stop m1")
+		return len(s.unmet(got.stderr, []string{"^hint: .*etcdctl member promote", "!proxy promote"})) == 0
+	})
+}
+
+func TestMisspeltKeyOfMember(t *testing.T) {
+	s := newShell(t)
+	s.startMember()
+	s.writeConfig("m1", "$CLIENT", "$PEER", "hearbeat-interval: 20")
+	s.check([]typed{
+		{line: "etcdops members --config-file etcd.yml", stderr: []string{"heartbeat-interval"}},
+		{line: "etcdops discover --check --config-file etcd.yml", code: console.ExitUsage, stderr: []string{"heartbeat-interval"}},
+	})
 }

@@ -80,6 +80,7 @@ func TestStopScreens(t *testing.T) {
 		{"no metrics", newMembers(noMetrics, noMetrics, noMetrics)},
 		{"no metrics, and no login", newMembers(withAuth, withAuth, withAuth)},
 		{"no metrics, and a leader that can't be asked", newMembers(onlyHeard, noMetrics, noMetrics)},
+		{"two voters and a learner", newMembers(healthy, healthy, learner)},
 		{"force-new-cluster", newMembers(forced, healthy, healthy)},
 		{"force-new-cluster, and a member down", newMembers(forced, healthy, down)},
 	} {

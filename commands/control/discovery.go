@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"syscall"
 
 	"etcdops/commands/console"
 	"etcdops/discover"
@@ -74,6 +75,8 @@ func KnownCause(r *discover.Resolution, err error) prose.Text {
 		return "use --initial-cluster for peer URLs (usually port 2380), and --endpoints for client URLs (2379)"
 	case slices.ContainsFunc(r.Errors(), remote.HasBadCertificate):
 		return "check the dates and the names of the members' certificates"
+	case len(r.Errors()) > 0 && !slices.ContainsFunc(r.Errors(), hasRoute):
+		return "this machine has no route to these addresses: check them, and connect it to their network; to see its routes: `ip route show table all`"
 	}
 	return ""
 }
@@ -106,6 +109,8 @@ func noClusterHint(sources *discover.Config, r *discover.Resolution) prose.Text 
 	}
 	return prose.F("check the records with: `%s`", console.Quote(dig...))
 }
+
+func hasRoute(err error) bool { return !errors.Is(err, syscall.ENETUNREACH) }
 
 func isLookupTimeout(err error) bool {
 	failure, isLookup := errors.AsType[*net.DNSError](err)

@@ -307,6 +307,9 @@ func (c *cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Te
 	}
 
 	hint = "read etcd's log"
+	if wrong := file.WrongOwner(); wrong != "" {
+		hint = wrong + ", and start etcd; if it still exits, read its log"
+	}
 	if p := file.Platform; p != nil {
 		hint += prose.F(": `%s`", p.Log)
 		if p.LogNote != "" {

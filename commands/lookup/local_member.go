@@ -96,6 +96,9 @@ func (f Finder) addFileMember(ctx context.Context, answer *Members, file *platfo
 	if len(answer.Evidence.Members) == 1 && m.Serves {
 		answer.NewPeerURLs = NewPeerURLs(ctx, file, m.PeerURLs)
 	}
+	if m.Problem == health.Stopped && !m.Runs() {
+		answer.WrongOwner = file.WrongOwner()
+	}
 	if !m.Runs() && isRecovering(file) {
 		answer.Recovering = m.Name
 	}

@@ -1,10 +1,17 @@
 package platform
 
 import (
+	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+	"syscall"
 
+	"etcdops/commands/console"
+	"etcdops/discover/datadir"
+	"etcdops/discover/prose"
 	"etcdops/discover/userfile"
 )
 
@@ -15,6 +22,37 @@ func (e *Etcd) DataDir() string {
 		return filepath.Join(root, "/var/lib/etcd/default") // the package's unit sets it
 	}
 	return dir
+}
+
+// WrongOwner names a file of the member that belongs to root although its data directory is another user's, and says how
+// to correct that. It returns "" if there is none. A defragmentation or a restore by root leaves such files.
+func (e *Etcd) WrongOwner() prose.Text {
+	dir := e.DataDir()
+	owner := ownerOf(dir)
+	if parent := ownerOf(filepath.Dir(dir)); owner == 0 && datadir.UserName(parent) == etcdUser { // root has replaced the whole directory
+		owner = parent
+	}
+	if owner <= 0 || e.RunsAsRoot {
+		return ""
+	}
+
+	for _, pattern := range []string{".", "member", "member/*", "member/snap/db", "member/wal/*.wal"} {
+		names, _ := fs.Glob(os.DirFS(dir), pattern)
+		if n := slices.IndexFunc(names, func(name string) bool { return ownerOf(filepath.Join(dir, name)) == 0 }); n >= 0 {
+			user := datadir.UserName(owner)
+			return prose.F("%s belongs to root, so etcd can't open it as user %s: run `%s`", filepath.Join(dir, names[n]), user, console.Quote("chown", "-R", user+":", dir))
+		}
+	}
+	return ""
+}
+
+// ownerOf returns the owner of a file, or -1 if the file is missing or a link, which chown wouldn't follow.
+func ownerOf(path string) int {
+	info, err := os.Lstat(path)
+	if err != nil || info.Mode()&fs.ModeSymlink != 0 {
+		return -1
+	}
+	return int(info.Sys().(*syscall.Stat_t).Uid)
 }
 
 // WALDir returns the member's --wal-dir, or "".

@@ -31,7 +31,9 @@ type caller struct {
 	Platform *platform.Platform
 	Blocker  *lookup.Blocker
 
-	EtcdConfig     string // see lookup.Members
+	InFile         health.Rows // the member that etcd's settings file describes, if any
+	WrongOwner     prose.Text  // see lookup.Members
+	EtcdConfig     string
 	ServerName     string
 	NeedsEndpoints bool
 	LacksEtcdctl   bool
@@ -127,7 +129,7 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = say(prose.F("%s %s (%s).", string(s.Action), s.Members.Names("and"), string(s.Cause)))
 	}
 
-	w = a.withRestart(a.withLogNote(a.withPeerScheme(w, s)), s)
+	w = a.withRestart(a.withLogNote(a.withPeerScheme(a.withOwner(w, s), s)), s)
 	step := newStep(s.Action, s.Members, w.text, w.commands...)
 	if s.Defrag != nil && s.Action != health.Examine {
 		return confirmed(step)

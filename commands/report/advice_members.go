@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/dustin/go-humanize/english"
@@ -44,6 +45,8 @@ func (a *adviser) absent(s plan.Step) words {
 		return say(prose.F("Unless local client URLs are intended, as with k0s, give %s the machine's own address in %s.", on, a.setting("advertise-client-urls", "listen-client-urls")))
 	case s.Action == health.Reach && len(s.Members.Without(a.verdict.With(health.NoAddress)...)) == 0:
 		return say(a.unresolved(s), console.Quote("getent", "hosts", cmp.Or(host, "localhost")))
+	case s.Action == health.Reach && len(s.Members.Where(hasNoRoute)) == len(s.Members):
+		return say(prose.F("This machine has no route to %s. Connect it to that network, or run this command on a member's machine. To see the routes:", on), "ip route show table all")
 	case s.Action == health.Reach && s.Cause == health.Unusable && len(detours) > 0:
 		return say(prose.F("%s But this machine only reaches the cluster at %s. Behind a load balancer, that is normal: run this command on a member's machine. Otherwise, check etcd's %s and the firewall.",
 			signOfLife(s.Members), detours[0].Fallback, a.setting("advertise-client-urls")))
@@ -62,6 +65,9 @@ func (a *adviser) absent(s plan.Step) words {
 	}
 	return say(prose.F("On %s, correct the problem that is named above. etcd's log may say more:", on), a.platform.Log)
 }
+
+// hasNoRoute reports whether the kernel has refused to send anything to a member.
+func hasNoRoute(m *health.Row) bool { return strings.Contains(m.Reason, syscall.ENETUNREACH.Error()) }
 
 // unresolved is for members whose names don't resolve. They may run, but a stopped container loses its name too.
 func (a *adviser) unresolved(s plan.Step) prose.Text {

@@ -5,12 +5,19 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"
 )
 
 // beforeStop returns the step for a refusal of --may-stop that no problem of the cluster causes, and whether there is one.
 func (a *adviser) beforeStop(m health.Row, stop health.Stop) (console.Step, bool) {
+	steps := plan.For(a.verdict)
+	obstacle := slices.IndexFunc(steps, isObstacleToGrowth)
 	switch {
+	case stop.Code == health.TooFewVoters && obstacle >= 0 && a.verdict.State == health.Good:
+		step := a.describe(steps[obstacle])
+		step.Text = "The cluster needs 3 voters first. " + step.Text
+		return step, true
 	case stop.Code == health.Forced:
 		return newStep(health.RemoveSetting, health.Rows{m}, "Remove that setting, and ask again. An edit of a manifest restarts etcd, so first solve any other problem that is named above."), true
 	case stop.Code != health.LinksUnknown:
@@ -27,4 +34,9 @@ func (a *adviser) beforeStop(m health.Row, stop health.Stop) (console.Step, bool
 	next := *stop.Successor
 	text := prose.F("%s is the leader. Move the leadership to %s, and ask again. If a member then has no leader, it can't reach %s.", m.Name, next.Name, next.Name)
 	return newStep(health.MoveLeader, health.Rows{m, next}, text, ctl.Command(health.Rows{m}, []string{"move-leader", next.ID.String()})), true
+}
+
+// isObstacleToGrowth reports whether a step solves a problem because of which "proxy promote" refuses.
+func isObstacleToGrowth(s plan.Step) bool {
+	return slices.Contains([]health.Code{health.Learner, health.SameName, health.LocalPeerURL, health.OtherPeerURL}, s.Cause)
 }

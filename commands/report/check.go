@@ -100,7 +100,7 @@ func checkFailure(err error, list []console.Advice, otherHint prose.Text) error 
 	switch {
 	case len(first.IfLost) == 0: // the step has no alternative
 	case len(first.Commands) > 0 && first.IfLost[0].Code == string(health.AcceptCluster):
-		hint += ". " + inOneLine(first.IfLost[0])
+		hint += "; or: " + inOneLine(first.IfLost[0])
 	case len(first.Commands) > 0: // the step's commands suffice
 	case len(first.IfLost) > 1 && first.IfLost[0].Code == string(health.Recover):
 		hint += " If that isn't possible, see `etcdops help no-quorum`"
@@ -141,9 +141,9 @@ func (r *Members) PrintMayStop(c *console.Console, name, format string) error {
 	case stop.Code == health.TooFewVoters && r.join != "":
 		return console.Permanent(checkFailure(errors.New(stop.Reason), r.Advice, "first grow the cluster to 3 members: add each new node "+r.join))
 	case stop.Code == health.TooFewVoters:
-		return console.Permanent(checkFailure(errors.New(stop.Reason), r.Advice, "first grow the cluster to 3 members with: `etcdops proxy promote`; to shrink it from 2 to 1, remove or demote the member while it runs"))
+		return console.Permanent(checkFailure(errors.New(stop.Reason), r.Advice, "first grow the cluster to 3 members: run `etcdops proxy promote` on machines with a proxy; to shrink it from 2 to 1, remove or demote the member while it runs"))
 	case stop.Code == health.Unlinked:
-		return checkFailure(errors.New(stop.Reason), r.Advice, "fix that first; see: `etcdops proxy members --check --wait 1s`")
+		return checkFailure(errors.New(stop.Reason), r.Advice, prose.F("fix that first; see: `%s`", r.adviser.wait("1s")))
 	}
 	return checkFailure(errors.New(stop.Reason), r.Advice, "ask again with --wait 5m")
 }

@@ -201,6 +201,7 @@ func (v *Verdict) isInOtherHalf(m *Row) bool {
 // count counts the voters.
 func (v *Verdict) count() {
 	voters := v.Members.Voters()
+	v.Learners = len(v.Members) - len(voters)
 	for _, m := range voters {
 		v.Add(m.Status)
 		switch {

@@ -126,9 +126,9 @@ func (v *Verdict) describeCount(cutOff []Problem, hidden Rows, reservations []st
 	text := v.Tally.String()
 	switch {
 	case len(cutOff) > 0 && v.CutOff > 0: // v.CutOff only counts voters
-		text = fmt.Sprintf("%d of %d members healthy, %d cut off.", v.Healthy-v.CutOff, v.Voters, v.CutOff)
+		text = fmt.Sprintf("%d of %d %ss healthy, %d cut off.", v.Healthy-v.CutOff, v.Voters, v.Noun(), v.CutOff)
 	case len(reservations) > 0 && v.Healthy == v.Voters: // "all healthy" would claim too much
-		text = english.Plural(v.Voters, "member serves", "members serve")
+		text = english.Plural(v.Voters, v.Noun()+" serves", v.Noun()+"s serve")
 	}
 	if len(hidden) > 0 {
 		text = strings.TrimSuffix(text, ".") + ", and " + english.Plural(len(hidden), "more runs.", "more run.")

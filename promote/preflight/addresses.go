@@ -100,11 +100,13 @@ func (c *check) peerHint(ctx context.Context, m *health.Row, raw string, err err
 	switch ip := promote.LoopbackName(ctx, raw); {
 	case ip != "" && isElsewhere:
 		return prose.F("%s leads to %s on this machine: make it lead to %s, in DNS or /etc/hosts; or correct the peer URL: %s", host, ip, m.Name, correct)
+	case errors.Is(err, syscall.ENETUNREACH):
+		return prose.F("this machine has no route to %s: connect it to the network that the members use among themselves, or add a route; if the peer URL is wrong, correct it: %s", host, correct)
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return prose.F("on %s, run: `ss -ltn sport = :%s`; if it shows nothing, or only a loopback address such as 127.0.0.1, correct --listen-peer-urls there; otherwise, %s",
 			m.Name, port, firewall)
 	case isElsewhere && address != host:
-		return prose.F("if %s is an address of %s, %s; otherwise, correct the peer URL: %s", host, m.Name, firewall, correct)
+		return prose.F("if %s is an address of %s, check that this machine is in that network, and %s; otherwise, correct the peer URL: %s", host, m.Name, firewall, correct)
 	}
 	return firewall
 }
