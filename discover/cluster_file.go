@@ -105,8 +105,15 @@ func readClusterFile(path string) (clusterFile, error) {
 	if err != nil {
 		return clusterFile{}, err
 	}
-	return decodeClusterFile(content)
+	f, err := decodeClusterFile(content)
+	if err != nil {
+		return clusterFile{}, contentError{err}
+	}
+	return f, nil
 }
+
+// contentError means that the cluster file was read, and is no valid member list. After any other error, it may be intact.
+type contentError struct{ error }
 
 func decodeClusterFile(content []byte) (clusterFile, error) {
 	var f clusterFile

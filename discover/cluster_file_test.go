@@ -2,6 +2,7 @@ package discover
 
 import (
 	"encoding/json"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,6 +10,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"etcdops/discover/choice"
 )
 
 func writeFile(t *testing.T, dataDir, content string) {
@@ -119,31 +122,33 @@ func TestClusterFileIsWrittenOnlyAfterChanges(t *testing.T) {
 }
 
 func TestBadClusterFiles(t *testing.T) {
+	const repair, check = "delete or repair", "ls -l"
 	for _, test := range []struct {
 		name   string
 		make   func(t *testing.T, dataDir string)
 		reason string
+		hint   string
 	}{
-		{"not JSON", content("peers: a"), "not a member list"},
-		{"empty", content(""), "unexpected end"},
-		{"incomplete", content(`{"PeerURLs":["http://a:2380"`), "unexpected end"},
-		{"an array", content(`["http://a:2380"]`), "not a member list"},
-		{"wrong type", content(`{"PeerURLs":"http://a:2380"}`), "not a member list"},
-		{"no peers", content(`{"PeerURLs":[]}`), "no PeerURLs"},
-		{"bad peer", content(`{"PeerURLs":["a:2380"]}`), "no scheme"},
-		{"bad cluster ID", content(`{"PeerURLs":["http://a:2380"],"cluster_id":"xyz"}`), `bad ID "xyz"`},
-		{"bad time", content(`{"PeerURLs":["http://a:2380"],"written":"now"}`), "not a member list"},
+		{"not JSON", content("peers: a"), "not a member list", repair},
+		{"empty", content(""), "unexpected end", repair},
+		{"incomplete", content(`{"PeerURLs":["http://a:2380"`), "unexpected end", repair},
+		{"an array", content(`["http://a:2380"]`), "not a member list", repair},
+		{"wrong type", content(`{"PeerURLs":"http://a:2380"}`), "not a member list", repair},
+		{"no peers", content(`{"PeerURLs":[]}`), "no PeerURLs", repair},
+		{"bad peer", content(`{"PeerURLs":["a:2380"]}`), "no scheme", repair},
+		{"bad cluster ID", content(`{"PeerURLs":["http://a:2380"],"cluster_id":"xyz"}`), `bad ID "xyz"`, repair},
+		{"bad time", content(`{"PeerURLs":["http://a:2380"],"written":"now"}`), "not a member list", repair},
 		{"oversized", func(t *testing.T, dataDir string) {
 			writeFile(t, dataDir, `{"PeerURLs":["http://a:2380"]}`)
 			if err := os.Truncate(filepath.Join(dataDir, "proxy", "cluster"), 2<<30); err != nil {
 				t.Fatal(err)
 			}
-		}, "larger than the limit of 32 MiB"},
+		}, "larger than the limit of 32 MiB", check},
 		{"a directory", func(t *testing.T, dataDir string) {
 			if err := os.MkdirAll(filepath.Join(dataDir, "proxy", "cluster"), 0o700); err != nil {
 				t.Fatal(err)
 			}
-		}, "not a regular file"},
+		}, "not a regular file", check},
 		{"a pipe", func(t *testing.T, dataDir string) {
 			writeFile(t, dataDir, "")
 			path := filepath.Join(dataDir, "proxy", "cluster")
@@ -153,7 +158,7 @@ func TestBadClusterFiles(t *testing.T) {
 			if err := syscall.Mkfifo(path, 0o600); err != nil {
 				t.Fatal(err)
 			}
-		}, "not a regular file"},
+		}, "not a regular file", check},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			dataDir := t.TempDir()
@@ -165,13 +170,29 @@ func TestBadClusterFiles(t *testing.T) {
 			}
 			file := resolution.Sources[0]
 			if file.Name != SourceClusterFile || file.State != SourceFailed ||
-				!strings.Contains(file.Reason, test.reason) || !strings.Contains(file.Reason, "delete or repair") {
-				t.Errorf("got %+v, want failed with %q and how to fix it", file, test.reason)
+				!strings.Contains(file.Reason, test.reason) || !strings.Contains(file.Reason, test.hint) {
+				t.Errorf("got %+v, want failed with %q and %q", file, test.reason, test.hint)
 			}
 			if got := sourceStates(resolution.Sources); got != "cluster file=failed initial-cluster=used default=not used" {
 				t.Errorf("got %s", got)
 			}
 		})
+	}
+}
+
+// A file that can't be read may be intact, and the only way to the cluster.
+func TestUnreadableClusterFileIsKept(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "cluster")
+	s := &search{file: choice.File{Path: path}}
+	for errno, hint := range map[syscall.Errno]string{
+		syscall.EMFILE: "raise the limit on open files", syscall.ENFILE: "raise the limit on open files",
+		syscall.EACCES: "ls -ld", syscall.EIO: "journalctl -k", syscall.ENOMEM: "ls -ld",
+	} {
+		err := &fs.PathError{Op: "open", Path: path, Err: errno}
+		reason := s.whyUnreadable(choice.Attempt{Source: choice.Source{Kind: choice.Saved}}, err).String()
+		if !strings.Contains(reason, hint) || strings.Contains(reason, "delete") || strings.Contains(reason, "repair") {
+			t.Errorf("got %q, want only the hint %q", reason, hint)
+		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"etcdops/discover/choice"
+	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -161,10 +162,14 @@ func (s *search) whyUnreadable(attempt choice.Attempt, err error) prose.Text {
 	if attempt.Kind != choice.Saved {
 		return printable(prose.OfError(err))
 	}
+	hint := cmp.Or(datadir.Hint(err, s.file.Path), "the saved member list may be intact")
+	if errors.As(err, new(contentError)) {
+		hint = "delete or repair this saved member list"
+	}
 	if inPath, ok := errors.AsType[*fs.PathError](err); ok {
 		err = inPath.Err // the message already contains the path
 	}
-	return prose.F("%s: %s; delete or repair this saved member list; the flags are used instead", s.file.Path, err)
+	return prose.F("%s: %s; the flags are used instead; %s", s.file.Path, err, hint)
 }
 
 func (s *search) whyNoList(attempt choice.Attempt, chosen choice.Choice) prose.Text {
