@@ -9,7 +9,8 @@ import (
 
 // A large window lets a far member send more than a slow client takes, and the proxy has to hold the rest. The backlog is
 // the data that waits for clients, and the credits that members haven't used yet, without the first nearWindow of each
-// response. Watches have a backlog of their own: a watcher may lag for days, and must not slow down lists meanwhile.
+// response. Watches have a backlog of their own: a watcher may lag for days, and must not slow down lists meanwhile. It only
+// counts their loans. The rest of their windows counts in Memory.Watches, whose budget is larger than a whole backlog.
 const (
 	// Up to freeBacklog bytes, any client gets a large window at once.
 	freeBacklog = 16 << 20
@@ -93,10 +94,10 @@ func (hs *halfStream) countBacklog() {
 	var n int64
 	switch {
 	case hs.detached: // nothing more arrives or waits
+	case hs.s.isWatch(): // a loan is only repaid once the client has read the data, so it includes what waits
+		n = min(hs.loan, hs.window-nearWindow)
 	case hs.c.clientConn != nil:
 		n = int64(hs.q.Len()) - nearWindow
-	case hs.s.isWatch(): // the rest of its window may stay unused for days, and has a budget of its own
-		n = min(hs.loan, hs.left-nearWindow)
 	default:
 		n = hs.left - nearWindow
 	}

@@ -231,6 +231,48 @@ func TestListBesideLaggingWatchers(t *testing.T) {
 	})
 }
 
+// Law 9: watchers whose windows have grown in bursts, and are now full, don't slow down a new watcher. What waits for them
+// stays within the budgets, however many they are.
+func TestWatchBesideLaggingWatchers(t *testing.T) {
+	const budgets = 128<<20 + maxBacklog // of Memory.Watches and Memory.WatchBacklog
+	for _, laggards := range []int{50, 300} {
+		synctest.Test(t, func(t *testing.T) {
+			l, events := newLink(t, 2*farTrip), grpcMessage(8_000_000)
+			burst := slices.Repeat(grpcMessage(100_000), 400)
+			alone := l.tripsOfQuickReader(pathWatch, events)
+
+			var crowd []*transfer
+			for range laggards {
+				x := l.startTransfer(pathWatch, burst, 1<<30)
+				for range 6 { // the window doubles each time
+					x.roundTrip()
+				}
+				crowd = append(crowd, x)
+			}
+			for _, x := range crowd {
+				x.to.win = 0
+				x.roundTrip()
+			}
+
+			if n := waitingFor(crowd); n < maxBacklog || n > budgets+laggards*nearWindow {
+				t.Errorf("%d MiB wait for %d watchers", n>>20, laggards)
+			}
+			if beside := l.tripsOfQuickReader(pathWatch, events); beside > alone+1 {
+				t.Errorf("beside %d watchers, a new one needs %d round trips instead of %d", laggards, beside, alone)
+			}
+		})
+	}
+}
+
+// A watch may be idle for days after a long message.
+func TestRepaidLoanLeavesBacklog(t *testing.T) {
+	l := newLink(t, farTrip)
+	l.send(l.open(l.newClient(), pathWatch), 1, 8_000_000)
+	if n := l.r.Memory.WatchBacklog.Load(); n != 0 {
+		t.Errorf("%d bytes are still counted", n)
+	}
+}
+
 // A quick client that is alone gets several lists at once, nearly as quickly as one.
 func TestParallelListsOfOneClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

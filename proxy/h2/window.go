@@ -211,6 +211,7 @@ func (hs *halfStream) repay() {
 	hs.owed -= n
 	hs.loan -= n
 	hs.resize(-n)
+	hs.countBacklog()
 	if hs.loan == 0 {
 		hs.s.client.c.borrower.CompareAndSwap(hs.s, nil)
 	}

@@ -17,7 +17,7 @@ type Memory struct {
 	Waiting atomic.Int64 // data in long queues for HTTP/2 connections; package h2 limits it
 	Backlog atomic.Int64 // data of far members that waits for clients, or may still arrive; package h2 limits it
 
-	WatchBacklog atomic.Int64 // like Backlog, for watches, which Backlog doesn't count
+	WatchBacklog atomic.Int64 // like Backlog, for the part of watches' windows that Watches doesn't count
 }
 
 // Used returns the sum of all counts. It is 0 once all connections are closed.
