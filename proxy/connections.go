@@ -23,7 +23,9 @@ const (
 
 	// firstRequestTime is how long a new connection may take for its first request before it counts as silent.
 	firstRequestTime = time.Second
-	idleSample       = 2000 // how many connections are compared to find an idle one to evict
+	// callGap is the longest pause between two calls of a busy client. The HTTP/2 relay may overstate a pause by a second.
+	callGap    = 2 * time.Second
+	idleSample = 2000 // how many connections are compared to find an idle one to evict
 
 	reservedFiles = 100 // open files for everything except client connections
 	maxFiles      = 1 << 20
@@ -35,6 +37,7 @@ const (
 //  1. The oldest connection without a request, if it is silent or such connections have a quarter of the
 //     places. So a flood of them can't lock out other clients.
 //  2. An idle connection: the longest idle one of the host with most connections, if the new one's has no more.
+//     A busy client keeps its connection between two calls, unless it is on another host that has most of the places.
 //  3. The oldest connection without a request.
 //
 // A client must not lose its connection because the proxy is slow. So a connection isn't evicted
@@ -170,7 +173,7 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 	}
 
 	if oldest == p || (now.Sub(oldest.since) < firstRequestTime && c.fresh.Len() <= len(c.places)/4) {
-		switch idle := c.idleToReplace(p); {
+		switch idle := c.idleToReplace(p, now); {
 		case idle == nil: // no idle connection may be replaced, so rule 3 applies
 		case idle.relayed.Evict():
 			c.forget(idle)
@@ -198,7 +201,7 @@ func (c *connections) tryEvict(p *place, now time.Time, force bool) (evicted *pl
 }
 
 // idleToReplace returns the idle connection that a new one may replace, or nil. The caller must hold c.mu.
-func (c *connections) idleToReplace(newcomer *place) (best *place) {
+func (c *connections) idleToReplace(newcomer *place, now time.Time) (best *place) {
 	var bestSince time.Time
 	maxConns, seen := c.hosts[newcomer.host]-1, 0
 	for _, p := range c.places { // in random order
@@ -210,7 +213,8 @@ func (c *connections) idleToReplace(newcomer *place) (best *place) {
 			break
 		}
 		since, idle := p.relayed.IdleSince()
-		if !idle {
+		exceedsShare := p.host != newcomer.host && n > len(c.places)/2
+		if !idle || (p.isBetweenCalls(since, now) && !exceedsShare) {
 			continue
 		}
 		if best == nil || n > maxConns || since.Before(bestSince) {
@@ -218,6 +222,12 @@ func (c *connections) idleToReplace(newcomer *place) (best *place) {
 		}
 	}
 	return best
+}
+
+// isBetweenCalls reports whether a connection without a request will probably get another one soon. It is never spared for
+// longer than it was in use, so that a program that leaks a connection with each request can't lock out the others.
+func (p *place) isBetweenCalls(idleSince, now time.Time) bool {
+	return now.Sub(idleSince) < min(callGap, idleSince.Sub(p.since))
 }
 
 // makeNewest is called after a connection's TLS handshake, and once its protocol is known.
@@ -307,10 +317,10 @@ func (c *connections) wait(ctx context.Context) bool {
 }
 
 // filesForConns returns what the limit on open files leaves for client connections. The Go runtime has
-// already raised that limit to its maximum.
+// already raised that limit to its maximum. If it is too low for reservedFiles, clients still get a quarter.
 func filesForConns() int {
 	var limit unix.Rlimit
 	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) // can't fail
 	files := int(min(limit.Cur, maxFiles))
-	return max(reservedFiles, files-reservedFiles)
+	return max(files/4, files-reservedFiles)
 }

@@ -128,3 +128,34 @@ func TestWaitEndsWithLastConnection(t *testing.T) {
 		}
 	})
 }
+
+// pausing is a client between two calls.
+type pausing struct{ since time.Time }
+
+func (p pausing) IdleSince() (time.Time, bool) { return p.since, true }
+func (pausing) Evict() bool                    { return true }
+
+// Busy clients only lose a connection to another host, and only if their own host has most of the places.
+func TestShareOfBusyHost(t *testing.T) {
+	for _, test := range []struct {
+		hosts    string // one letter for each busy client
+		newcomer string
+		evicts   bool
+	}{
+		{"aaaa", "a", false},
+		{"aaaa", "b", true},
+		{"aaab", "b", true},
+		{"aabb", "b", false},
+		{"aabc", "d", false},
+	} {
+		now, newcomer := time.Now(), &place{host: test.newcomer}
+		c := &connections{places: map[net.Conn]*place{nil: newcomer}, hosts: map[string]int{newcomer.host: 1}}
+		for _, host := range test.hosts {
+			c.places[new(socket.Conn)] = &place{host: string(host), relayed: pausing{now}, since: now.Add(-time.Hour)}
+			c.hosts[string(host)]++
+		}
+		if evicted := c.idleToReplace(newcomer, now); (evicted != nil) != test.evicts {
+			t.Errorf("%+v: evicted %+v", test, evicted)
+		}
+	}
+}

@@ -112,7 +112,7 @@ func (p *running) waitForIdle(t testing.TB, want int) {
 			if place.relayed == nil {
 				continue
 			}
-			if _, idle := place.relayed.IdleSince(); idle {
+			if since, idle := place.relayed.IdleSince(); idle && !place.isBetweenCalls(since, time.Now()) {
 				n++
 			}
 		}
@@ -157,6 +157,87 @@ func TestHostWithMostConnectionsLosesOne(t *testing.T) {
 	p.waitForIdle(t, 2)
 	p.dial(t).ends() // it can't take the place of a host with fewer connections
 	p.served(modest, 2)
+}
+
+// keepBusy makes calls with pauses, and runs between in the middle of each pause.
+func keepBusy(call func(), pause time.Duration, between func()) {
+	for range 10 {
+		call()
+		time.Sleep(pause / 2)
+		between()
+		time.Sleep(pause / 2)
+	}
+}
+
+// Law 11: a new connection doesn't evict a client between two calls, but does once that client has stopped calling.
+func TestBusyClientKeepsItsConnection(t *testing.T) {
+	const pause = 700 * time.Millisecond
+	http1 := func(request string) func(*rawClient) func() {
+		return func(c *rawClient) func() {
+			return func() {
+				c.send(request)
+				c.answered(200, "ok")
+			}
+		}
+	}
+	for name, connect := range map[string]func(*rawClient) (call func()){
+		"HTTP/1.1":   http1(goodRequest),
+		"long polls": http1("GET /v2/keys/k?wait=true HTTP/1.1\r\nHost: x\r\n\r\n"),
+		"HTTP/2":     (*rawClient).startHTTP2,
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(t testing.TB) {
+				member := startMember(t, func(w http.ResponseWriter, req *http.Request) {
+					if req.URL.Query().Has("wait") {
+						time.Sleep(2 * callGap)
+					}
+					_, _ = io.WriteString(w, "ok")
+				})
+				p := startFor(t, member.URL, func(s *Server) { s.MaxConnections, s.IdleTimeout = 1, time.Hour })
+				busy := p.dial(t)
+				_ = busy.SetDeadline(time.Time{})
+				call := connect(busy)
+				keepBusy(call, pause, func() {})
+				keepBusy(call, pause, func() { p.dial(t).ends() })
+
+				time.Sleep(2 * callGap)
+				p.served(p.dial(t), 1)
+			})
+		})
+	}
+}
+
+// startHTTP2 returns a function that makes a call, which the proxy answers itself.
+func (c *rawClient) startHTTP2() (call func()) {
+	f, err := frames.NewClient(c.Conn)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	next := uint32(1)
+	return func() {
+		_ = f.Headers(next, true, ":method", "GET", ":scheme", "http", ":path", h2.TestPath, ":authority", "x")
+		for isAnswered := false; !isAnswered; {
+			frame, err := f.Next()
+			if err != nil {
+				c.t.Fatal(err)
+			}
+			isAnswered = frame.Header().StreamID == next
+		}
+		next += 2
+	}
+}
+
+// A program that leaks a connection with each request only loses those connections.
+func TestLeakedConnectionsAreReplaced(t *testing.T) {
+	simulate(t, func(t testing.TB) {
+		p := startLimited(t, func(s *Server) { s.MaxConnections = 5 })
+		for range 100 {
+			c := p.dial(t)
+			c.send(goodRequest)
+			c.answered(200, "ok")
+			time.Sleep(10 * time.Millisecond)
+		}
+	})
 }
 
 // A gRPC client needs one file, and an HTTP/1.1 client two. An evicted gRPC client gets GOAWAY.

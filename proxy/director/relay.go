@@ -81,7 +81,7 @@ type Owner interface {
 
 // ClientConn is a client connection that a relay serves.
 type ClientConn interface {
-	// IdleSince returns the time of the last request, and whether none is open.
+	// IdleSince returns when the last request has ended, and whether none is open.
 	IdleSince() (last time.Time, idle bool)
 	// Evict closes the connection unless a request has begun, and reports whether it did. It doesn't block.
 	Evict() bool

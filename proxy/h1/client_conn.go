@@ -34,7 +34,7 @@ type clientConn struct {
 	closed atomic.Bool // the client or the proxy has closed the connection; set while mu is held
 
 	mu      sync.Mutex
-	idle    bool          // waiting for a request
+	idleAt  time.Time     // when it began to wait for a request; zero during a request
 	member  *memberConn   // the member connection in use
 	since   time.Time     // when member was set
 	slow    *time.Timer   // calls watch
@@ -72,8 +72,9 @@ func (cc *clientConn) await() bool {
 	}
 
 	cc.endExchange()
-	cc.readWithin(cc.r.IdleTimeout)
-	if !cc.setIdle(true) {
+	now := time.Now()
+	_ = cc.c.SetReadDeadline(now.Add(cc.r.IdleTimeout)) // if that fails, the next read fails too
+	if !cc.setIdleAt(now) {
 		return false
 	}
 
@@ -81,15 +82,15 @@ func (cc *clientConn) await() bool {
 	if cc.received.Len() == 0 {
 		err = cc.received.Receive(cc.c)
 	}
-	return cc.setIdle(false) && err == nil
+	return cc.setIdleAt(time.Time{}) && err == nil
 }
 
-// setIdle sets cc.idle, and reports whether the connection may continue.
-func (cc *clientConn) setIdle(idle bool) bool {
+// setIdleAt sets cc.idleAt, and reports whether the connection may continue.
+func (cc *clientConn) setIdleAt(t time.Time) bool {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
-	cc.idle = idle
-	return !cc.closed.Load() && (!idle || !cc.r.draining.Load() || cc.received.Len() > 0)
+	cc.idleAt = t
+	return !cc.closed.Load() && (t.IsZero() || !cc.r.draining.Load() || cc.received.Len() > 0)
 }
 
 // serveOne reads one request and answers it, and reports whether the connection stays open.
@@ -225,7 +226,7 @@ func (cc *clientConn) closeIfIdle() {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
 	// If a request has just arrived, it gets a response with Connection: close.
-	if cc.idle && !socket.Of(cc.c).IsReadable() {
+	if !cc.idleAt.IsZero() && !socket.Of(cc.c).IsReadable() {
 		_ = cc.c.SetReadDeadline(time.Unix(1, 0)) // not Close, because a request may just have been read
 	}
 }
@@ -234,14 +235,14 @@ func (cc *clientConn) closeIfIdle() {
 func (cc *clientConn) IdleSince() (time.Time, bool) {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
-	return cc.since, cc.idle
+	return cc.idleAt, !cc.idleAt.IsZero()
 }
 
 // Evict implements director.ClientConn.
 func (cc *clientConn) Evict() bool {
 	cc.mu.Lock()
 	defer cc.mu.Unlock()
-	if !cc.idle || socket.Of(cc.c).IsReadable() {
+	if cc.idleAt.IsZero() || socket.Of(cc.c).IsReadable() {
 		return false
 	}
 	cc.closed.Store(true)

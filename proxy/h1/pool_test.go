@@ -20,7 +20,7 @@ func TestIdleConnectionsHoldNoBuffers(t *testing.T) {
 		for key := range g.relay.clientConns.Range {
 			cc := key.(*clientConn)
 			cc.mu.Lock()
-			idle := cc.idle
+			idle := !cc.idleAt.IsZero()
 			cc.mu.Unlock()
 			if !idle || cc.x != nil {
 				return false
