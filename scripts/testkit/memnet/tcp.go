@@ -9,6 +9,7 @@ import (
 
 const (
 	firstRetransmission = 200 * time.Millisecond // Linux's minimum; it doubles after each loss
+	congestionWindow    = 10                     // in segments, on a quiet connection
 
 	// These are the keep-alives of package dial.
 	keepAliveIdle, keepAliveInterval = 10 * time.Second, time.Second
@@ -58,11 +59,13 @@ func (c *Conn) deliver() {
 			c.delivery.Reset(s.due.Sub(now))
 			return
 		}
+		rtt := 2 * c.n.path(c.process.machine, c.peer.process.machine).Delay
+		left := c.userTimeoutStart(rtt).Add(c.process.UserTimeout).Sub(now)
 		switch fate := c.fate(); {
-		case c.losses > 0 && now.Sub(s.sent) >= c.process.UserTimeout+firstRetransmission:
+		case c.losses > 0 && left <= 0:
 			c.abort(syscall.ETIMEDOUT)
 		case fate == dropped:
-			s.due = now.Add(min(firstRetransmission<<c.losses, c.process.UserTimeout+firstRetransmission-now.Sub(s.sent)))
+			s.due = now.Add(min(firstRetransmission<<c.losses, left))
 			c.losses++
 		case fate == refused:
 			c.abort(errReset)
@@ -75,6 +78,19 @@ func (c *Conn) deliver() {
 	if c.isClosed && len(c.unsent) == 0 {
 		c.abort(errReset)
 	}
+}
+
+// userTimeoutStart returns when TCP_USER_TIMEOUT begins to count: at the first retransmission, which follows a tail loss
+// probe. Each write within two round trips postpones that probe, until the congestion window is full. So on a far link,
+// clientv3 delays its own timeout by seconds, because it repeats an unanswered renewal every 500 ms.
+func (c *Conn) userTimeoutStart(rtt time.Duration) time.Time {
+	last := c.inFlight[0].sent
+	for _, s := range c.inFlight[:min(len(c.inFlight), congestionWindow)] {
+		if s.sent.Sub(last) < 2*rtt {
+			last = s.sent
+		}
+	}
+	return last.Add(2 * (firstRetransmission + rtt))
 }
 
 // fate decides what happens to the connection's next packet. If it arrives, both ends have heard of each other.
