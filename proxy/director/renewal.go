@@ -20,6 +20,9 @@ import (
 // Members check the token at each renewal, and a simple one may have expired at the others. A pause can't be told
 // from a failure until it is over. So such a stream stays at a silent member as long as its leases allow: see
 // timers.TokenPause.
+//
+// At a far member, a check takes longer to fail than a short lease lasts. A direct client gives up sooner if the member's
+// machine acknowledges nothing, and so does a renewal: see ReviewUnacknowledged. A paused process still acknowledges.
 
 // isMovable reports whether the call can continue at another member after its response has begun.
 func (c *Class) isMovable() bool { return c.Shape == policy.KeepAlive && c.API == stats.GRPC }
@@ -81,4 +84,19 @@ func (c *Call) reviewRenewal(e *Endpoint, o *Owed, waited time.Duration) (mustEn
 	c.stuckRenewals.Add(1)
 	c.reportFailureSince(e, member.NoAnswer, o.Since)
 	return true
+}
+
+// ReviewUnacknowledged is like Review, for a renewal on a connection that has lacked an acknowledgement for
+// timers.KeepAliveTimeout. If the member has answered elsewhere, the renewal only leaves the connection.
+func (c *Call) ReviewUnacknowledged(e *Endpoint, o *Owed, now time.Time) (mustEnd bool) {
+	s := e.Status()
+	switch {
+	case c.IsProbe, now.Sub(o.Since) < c.tokenPause()-timers.NewLogin.At(s.RTT):
+		return false
+	case !s.IsUsable, s.AnsweredAt.After(o.Since):
+		return true
+	case s.State == state.Serving:
+		e.d.Report(state.Unacknowledged{Endpoint: e.id})
+	}
+	return false
 }

@@ -14,7 +14,9 @@ import (
 type debts struct {
 	slots []debt  // the debts; halfStream.debt numbers the slots from 1
 	free  []int32 // the numbers of the empty slots
-	acks  director.Silence
+
+	// The missing acknowledgements: since any debt has been open, and since a write has. A write gets the whole time.
+	acks, writeAcks director.Silence
 }
 
 // debt is one missing answer. It isn't part of the stream, because larger streams cost measurable CPU time.
@@ -103,6 +105,7 @@ func (m *memberConn) reviewDebts(now time.Time) {
 	next := timers.MinOverdue.Base // for the calls that are still to come
 	readLimit := min(m.ep.OverdueAfter(false, now), timers.Overdue)
 	writeLimit := min(m.ep.OverdueAfter(true, now), timers.Overdue)
+	ackLeft, owesAck := m.debts.acks.Observe(now, m.sock)
 	for i := range m.debts.slots {
 		d := &m.debts.slots[i]
 		if d.hs == nil {
@@ -123,7 +126,7 @@ func (m *memberConn) reviewDebts(now time.Time) {
 			continue
 		}
 		oldest = max(oldest, waited)
-		if m.review(d, now) {
+		if m.review(d, owesAck && ackLeft <= 0, now) {
 			ending = append(ending, d.hs)
 		}
 	}
@@ -140,7 +143,7 @@ func (m *memberConn) reviewDebts(now time.Time) {
 	if !hasWrite {
 		return
 	}
-	if left, owes := m.debts.acks.Observe(now, m.sock); owes && left <= 0 {
+	if left, owes := m.debts.writeAcks.Observe(now, m.sock); owes && left <= 0 {
 		m.sock.ResetOnClose() // otherwise, the write might still arrive after the client's next one
 		m.closeBecause(director.ErrNoAck)
 	} else if owes {
@@ -150,8 +153,10 @@ func (m *memberConn) reviewDebts(now time.Time) {
 
 // review reports whether a call must end. Some silences only cause a check: a long response may pause, a lock may wait for
 // hours, and some requests on a watch stream get no answer. For a lock or a watch, one check is enough.
-func (m *memberConn) review(d *debt, now time.Time) (mustEnd bool) {
+func (m *memberConn) review(d *debt, isUnacknowledged bool, now time.Time) (mustEnd bool) {
 	switch hs, call := d.hs, &d.hs.s.routing; {
+	case hs.renewals != nil && isUnacknowledged && call.ReviewUnacknowledged(m.ep, &d.Owed, now):
+		return true
 	case hs.renewals != nil, !hs.replied && !call.MayStaySilent():
 		return call.Review(m.ep, &d.Owed, hs.retryable, now)
 	case now.Sub(d.Since) >= timers.Overdue:

@@ -32,6 +32,7 @@ type check struct {
 type comparison struct {
 	reads      []ProbeID
 	isAnswered bool
+	isUrgent   bool // see Unacknowledged
 
 	// These are set at the first answer.
 	answeredAt time.Time
@@ -53,6 +54,9 @@ type (
 	CheckRequested struct{ Endpoint ID }
 	// CheckNow asks for a check without that limit. The ID 0 means all endpoints.
 	CheckNow struct{ Endpoint ID }
+	// Unacknowledged reports that the member's machine acknowledges nothing, and that a lease can't wait for the check's
+	// timeout. The running check fails now if another member has answered meanwhile.
+	Unacknowledged struct{ Endpoint ID }
 	// LoopDetected reports that a call has come back from the endpoint.
 	LoopDetected struct{ Endpoint ID }
 	// ExitSeen reports the error "server stopped". A removed member gives no other notice, and fails all writes.
@@ -84,6 +88,12 @@ func (c CheckNow) apply(m *Machine) {
 		if c.Endpoint == 0 || c.Endpoint == e.id {
 			e.check.isWanted = true
 		}
+	}
+}
+
+func (u Unacknowledged) apply(m *Machine) {
+	if e := m.find(u.Endpoint); e != nil && e.check.comparison != nil {
+		e.check.comparison.isUrgent = true
 	}
 }
 
@@ -177,7 +187,7 @@ func (m *Machine) judgeComparison(e *endpoint, c *comparison) {
 	case !c.isStalled && e.state == Serving && isLate(timers.MinOverdue):
 		c.isStalled = true
 		m.onStall(e, m.now.Sub(e.check.began), c.took)
-	case isLate(timers.PromptOnNewConn):
+	case c.isUrgent, isLate(timers.PromptOnNewConn):
 		c.isCancelled = true
 		m.do(CancelProbe{e.check.probe, ErrOthersAnswer})
 	}

@@ -206,6 +206,9 @@ func TokenPause(ttlSeconds int64) time.Duration {
 	return max(third, 2*third-2500*time.Millisecond)
 }
 
+// NewLogin is how much longer those three steps take with far members. Each may need a new connection.
+var NewLogin = Scaled{0, 9}
+
 // Connections to members.
 const (
 	// Handshake limits a TLS handshake, as in etcd's proxy. Without a DialTimeout, it also limits the wait for SETTINGS.

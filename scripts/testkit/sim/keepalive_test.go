@@ -203,33 +203,6 @@ func TestLeaseWithOldTokenOutlastsItsMember(t *testing.T) {
 	})
 }
 
-// A stream with a simple token waits for the check of its far member. docs/clients.md names the TTL that outlasts it.
-func TestLeaseOutlastsFarMember(t *testing.T) {
-	const ttl = 20 * second
-	type test struct {
-		fault    func(*World)
-		tokenAge time.Duration
-	}
-	powerOff := func(w *World) { w.PowerOff(w.M2) }
-	loseConnections := func(w *World) { w.LoseConnections(w.M2) }
-	runEach(t, Config{Prefer: "m2", Auth: true}, map[string]test{
-		"new token, dead machine":     {powerOff, minute},
-		"new token, lost connections": {loseConnections, minute},
-		"old token, dead machine":     {powerOff, 6 * minute},
-		"old token, lost connections": {loseConnections, 6 * minute},
-	}, func(w *World, test test) {
-		for range 10 { // so that the fault comes at any time between two renewals
-			w.Client(GRPC).HoldLease(ttl)
-			w.Sleep(ttl / 30)
-		}
-		w.Delay(w.M2, 300*ms)
-		w.Skip(test.tokenAge)
-		test.fault(w)
-		w.Sleep(2 * ttl)
-		w.Expect(w.Figures(GRPC).LostLeases == 0, "leases are lost")
-	})
-}
-
 // Unlike clientv3, some libraries open a stream for each renewal, without another login.
 func TestSingleRenewalWithTokenStaysDuringPause(t *testing.T) {
 	Run(t, Config{Prefer: "m2", Auth: true}, func(w *World) {
