@@ -134,6 +134,7 @@ var clusters = []screenCluster{
 	{"database full, never compacted", newMembers(compactedAt(-1, full(2e9)), full(2e9), full(2e9))},
 	{"database full, no history", newMembers(compactedAt(7340211, full(2e9)), full(2e9), full(2e9))},
 	{"database full, behind a load balancer", newMembers(balanced(full(2e9)), hidden, hidden)},
+	{"database full, behind a load balancer that hides who runs", newMembers(balanced(full(2e9)), unconnected, unconnected)},
 	{"a learner", newMembers(healthy, learner)},
 	{"a link that etcd counts as lost", newMembers(healthy, misses(3), healthy)},
 	{"one member cut off", newMembers(cannotReach(3), healthy, cutOff)},
@@ -339,6 +340,11 @@ func compactedAt(revision int64, change func(*health.Row)) func(*health.Row) {
 		change(m)
 		m.CompactRevision = revision
 	}
+}
+
+func unconnected(m *health.Row) {
+	down(m)
+	m.Problem, m.Reason = health.NoConnection, "no connection in time"
 }
 
 func balanced(change func(*health.Row)) func(*health.Row) {

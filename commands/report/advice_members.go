@@ -27,7 +27,6 @@ func (a *adviser) absent(s plan.Step) words {
 	if s.Members[0].LocalURL {
 		host, port = member.HostPort(s.Members[0].PeerURLs)
 	}
-	detours := a.all.Where(func(m *health.Row) bool { return m.Fallback != "" })
 
 	switch {
 	case s.Action == health.FreePort:
@@ -47,9 +46,9 @@ func (a *adviser) absent(s plan.Step) words {
 		return say(a.unresolved(s), console.Quote("getent", "hosts", cmp.Or(host, "localhost")))
 	case s.Action == health.Reach && len(s.Members.Where(hasNoRoute)) == len(s.Members):
 		return say(prose.F("This machine has no route to %s. Connect it to that network, or run this command on a member's machine. To see the routes:", on), "ip route show table all")
-	case s.Action == health.Reach && s.Cause == health.Unusable && len(detours) > 0:
-		return say(prose.F("%s But this machine only reaches the cluster at %s. Behind a load balancer, that is normal: run this command on a member's machine. Otherwise, check etcd's %s and the firewall.",
-			signOfLife(s.Members), detours[0].Fallback, a.setting("advertise-client-urls")))
+	case s.Action == health.Reach && plan.SoleEntrance(a.verdict) != "":
+		return say(prose.F("This machine only reaches the cluster at %s. Behind a load balancer, that is normal: run this command on a member's machine. Otherwise, check that %s %s up, and check etcd's %s and the firewall.",
+			plan.SoleEntrance(a.verdict), on, is, a.setting("advertise-client-urls")))
 	case s.Action == health.Reach && s.Cause == health.Unusable:
 		return say(prose.F("%s But this machine can't reach the client URL: check the address, etcd's %s and the firewall.", signOfLife(s.Members), a.setting("listen-client-urls")))
 	case s.Cause == health.Stopped:

@@ -17,10 +17,11 @@ func (p *planner) full() {
 		p.steps = append(p.steps, Step{Action: health.Ask, Cause: health.Full})
 		return
 	}
-	if p.defragMustWait() {
-		if !p.Has(health.DataDiffers) && len(MayBeBlocked(p.Verdict)) == 0 { // only this machine can't do it, as behind a load balancer
-			p.add(health.Examine, health.Full, Missed(p.Verdict))
-		}
+	if p.Has(health.DataDiffers) || len(MayBeBlocked(p.Verdict)) > 0 { // other steps must come first
+		return
+	}
+	if beyond := p.beyondReach(); len(beyond) > 0 {
+		p.add(health.Examine, health.Full, beyond)
 		return
 	}
 	crowded := p.With(health.NearlyFull)
@@ -35,6 +36,25 @@ func (p *planner) full() {
 		step.Action, step.Defrag.AllowDowntime = health.Examine, true
 	}
 	p.steps = append(p.steps, step)
+}
+
+// beyondReach returns the voters that a defragmentation from this machine would miss, although they probably run.
+func (p *planner) beyondReach() health.Rows {
+	if SoleEntrance(p.Verdict) != "" {
+		return p.Members.Voters().Without(p.Members.Answering()...)
+	}
+	return Missed(p.Verdict)
+}
+
+// SoleEntrance returns the URL through which this machine reaches one member and no other, if that isn't the member's own,
+// as with a load balancer. Otherwise, it returns "". The member serves, so others run, even if nothing shows which.
+func SoleEntrance(v *health.Verdict) string {
+	answering := v.Members.Answering()
+	isLocal := func(m health.Row) bool { return m.LocalURL } // no machine reaches all of those
+	if len(answering) != 1 || !answering[0].Serves || slices.ContainsFunc(v.Members, isLocal) {
+		return ""
+	}
+	return answering[0].Fallback
 }
 
 // needsCompaction is false if the space in use is unknown.
