@@ -37,7 +37,7 @@ const (
 //  1. The oldest connection without a request, if it is silent or such connections have a quarter of the
 //     places. So a flood of them can't lock out other clients.
 //  2. An idle connection: the longest idle one of the host with most connections, if the new one's has no more.
-//     A busy client keeps its connection between two calls, unless it is on another host that has most of the places.
+//     A busy client keeps its connection between two calls, unless its host has more than an equal share of the places.
 //  3. The oldest connection without a request.
 //
 // A client must not lose its connection because the proxy is slow. So a connection isn't evicted
@@ -213,7 +213,7 @@ func (c *connections) idleToReplace(newcomer *place, now time.Time) (best *place
 			break
 		}
 		since, idle := p.relayed.IdleSince()
-		exceedsShare := p.host != newcomer.host && n > len(c.places)/2
+		exceedsShare := n > c.hosts[newcomer.host] && n*len(c.hosts) >= len(c.places)
 		if !idle || (p.isBetweenCalls(since, now) && !exceedsShare) {
 			continue
 		}

@@ -135,7 +135,7 @@ type pausing struct{ since time.Time }
 func (p pausing) IdleSince() (time.Time, bool) { return p.since, true }
 func (pausing) Evict() bool                    { return true }
 
-// Busy clients only lose a connection to another host, and only if their own host has most of the places.
+// Busy clients only lose a connection to another host, and only if their own host has more than an equal share.
 func TestShareOfBusyHost(t *testing.T) {
 	for _, test := range []struct {
 		hosts    string // one letter for each busy client
@@ -146,7 +146,8 @@ func TestShareOfBusyHost(t *testing.T) {
 		{"aaaa", "b", true},
 		{"aaab", "b", true},
 		{"aabb", "b", false},
-		{"aabc", "d", false},
+		{"aabbcc", "d", true},
+		{"abcd", "e", false},
 	} {
 		now, newcomer := time.Now(), &place{host: test.newcomer}
 		c := &connections{places: map[net.Conn]*place{nil: newcomer}, hosts: map[string]int{newcomer.host: 1}}
