@@ -310,6 +310,9 @@ func TestSourcesOfThePassword(t *testing.T) {
 				t.Errorf("%s doesn't name %s:\n%s%s", refused, source, got.stdout, got.stderr)
 			}
 		}
+		if got := s.run("ETCDCTL_USER=root:hunter2 ETCDCTL_PASSWORD=secret" + line); strings.Contains(got.stdout+got.stderr, "hunter2") {
+			t.Errorf("%s prints a password:\n%s%s", command, got.stdout, got.stderr)
+		}
 	}
 }
 

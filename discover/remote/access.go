@@ -3,6 +3,7 @@ package remote
 import (
 	"cmp"
 	"crypto/tls"
+	"strings"
 	"time"
 
 	"etcdops/discover/prose"
@@ -50,5 +51,8 @@ type Credentials struct {
 
 // Hint says what to check if the members refuse the login.
 func (c Credentials) Hint() prose.Text {
+	if name, _, hasColon := strings.Cut(c.Name, ":"); hasColon { // the rest is probably a password
+		return prose.F("with a password from %s, all of ETCDCTL_USER is the name: set it to %s, or give the password only there", c.Source, name)
+	}
 	return prose.F("check the name %s, and the password from %s", c.Name, cmp.Or(c.Source, "the prompt"))
 }
