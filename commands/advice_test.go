@@ -144,7 +144,7 @@ func TestAdviceForFileOfRoot(t *testing.T) {
 	for _, dir := range []string{"m2", "m2/member", "m2/member/snap"} {
 		s.must(os.Chown(dir, user, user))
 	}
-	named := []string{`m2/member/snap/db .*chown -R 12345: $PWD/m2\b`}
+	named := []string{`m2/member/snap/db .*chown -R 12345 $PWD/m2\b`}
 	s.check([]typed{{line: "etcdops members", code: console.ExitNoCluster, stderr: named}})
 
 	both := " --initial-cluster m1=http://$PEER,m2=http://$PEER2"

@@ -40,7 +40,7 @@ func (e *Etcd) WrongOwner() prose.Text {
 		names, _ := fs.Glob(os.DirFS(dir), pattern)
 		if n := slices.IndexFunc(names, func(name string) bool { return ownerOf(filepath.Join(dir, name)) == 0 }); n >= 0 {
 			user := datadir.UserName(owner)
-			return prose.F("%s belongs to root, so etcd can't open it as user %s: run `%s`", filepath.Join(dir, names[n]), user, console.Quote("chown", "-R", user+":", dir))
+			return prose.F("%s belongs to root: if etcd runs as user %s, run `%s`", filepath.Join(dir, names[n]), user, console.Quote("chown", "-R", user, dir))
 		}
 	}
 	return ""
