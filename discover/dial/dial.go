@@ -5,6 +5,7 @@ package dial
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net"
 	"syscall"
 	"time"
@@ -27,7 +28,7 @@ var Control func(network, address string, c syscall.RawConn) error
 
 // Dial connects to an address on the network "tcp" or "unix", and returns a *net.TCPConn or a
 // *net.UnixConn. The timeout applies to each address of a name, and doesn't include the DNS lookup;
-// 0 means no limit. If no address can be reached, the error is the *net.OpError that came first.
+// 0 means no limit. If no address can be reached, the error is a *net.OpError or ErrNotNear.
 func Dial(ctx context.Context, network, address string, timeout time.Duration) (net.Conn, error) {
 	dialer := net.Dialer{Timeout: timeout, KeepAliveConfig: keepAlive, Control: Control}
 	if network == "unix" {
@@ -74,7 +75,8 @@ func interleave(ips []net.IPAddr, port string) (addresses []string) {
 }
 
 // race returns the first connection that is established. It starts the next attempt after attemptDelay, or as soon as
-// an attempt fails.
+// an attempt fails. The error is the first one, unless that only says that this machine lacks a family of addresses, or
+// another address may only be far away.
 func race(ctx context.Context, addresses []string, connect func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
 	attempts, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -102,7 +104,9 @@ func race(ctx context.Context, addresses []string, connect func(context.Context,
 			busy--
 			switch {
 			case r.err != nil:
-				first.err = cmp.Or(first.err, r.err)
+				if first.err == nil || errors.Is(first.err, syscall.ENETUNREACH) || errors.Is(r.err, ErrNotNear) {
+					first.err = r.err
+				}
 			case first.conn == nil:
 				first.conn, addresses = r.conn, nil
 				cancel()

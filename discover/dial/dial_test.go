@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -53,5 +54,23 @@ func TestInterleave(t *testing.T) {
 	}
 	if got, want := strings.Join(interleave(ips, "1"), " "), "[::1]:1 127.0.0.1:1 [::2]:1 127.0.0.2:1 [::3]:1 [::4]:1"; got != want {
 		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+// A machine without IPv6 fails at once for that family, which says nothing about the member.
+func TestRaceReturnsTheTellingError(t *testing.T) {
+	for _, errs := range [][3]error{ // those of two addresses, and the result
+		{syscall.ENETUNREACH, syscall.ETIMEDOUT, syscall.ETIMEDOUT},
+		{syscall.ECONNREFUSED, syscall.ENETUNREACH, syscall.ECONNREFUSED},
+		{syscall.ENETUNREACH, syscall.ENETUNREACH, syscall.ENETUNREACH},
+		{syscall.ECONNREFUSED, ErrNotNear, ErrNotNear},
+		{ErrNotNear, syscall.ECONNREFUSED, ErrNotNear},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			_, err := race(t.Context(), []string{"0", "1"}, func(_ context.Context, address string) (net.Conn, error) { return nil, errs[address[0]-'0'] })
+			if !errors.Is(err, errs[2]) {
+				t.Errorf("%v: got %v", errs[:2], err)
+			}
+		})
 	}
 }
