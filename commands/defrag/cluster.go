@@ -68,8 +68,7 @@ func (r *run) await(ctx context.Context, depth health.Depth, limit time.Duration
 // read replaces r.cluster with a new reading, and returns an error if no member may be defragmented now. It doesn't
 // count the heartbeats again if they have just proved the links of all members that serve.
 func (r *run) read(ctx context.Context, depth health.Depth) error {
-	isProven := r.counted != nil && time.Since(r.counted.at) < countMaxAge && r.counted.linksAll(r.counted.voters())
-	if depth == health.DepthHeartbeats && isProven {
+	if depth == health.DepthHeartbeats && r.counted != nil && time.Since(r.counted.at) < countMaxAge {
 		if err := r.readAt(ctx, health.DepthFreshLinks); err != nil || r.counted.linksAll(r.cluster.voters()) {
 			return err
 		}
@@ -98,7 +97,7 @@ func (r *run) readAt(ctx context.Context, depth health.Depth) error {
 	}
 
 	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, answer.Login, time.Now()}
-	if answer.Depth == health.DepthHeartbeats && !isQuick {
+	if depth == health.DepthHeartbeats && r.cluster.linksAll(r.cluster.voters()) {
 		r.counted = r.cluster
 	}
 	return r.cluster.usable()

@@ -45,7 +45,7 @@ type run struct {
 	collector health.Collector
 
 	cluster    *cluster // the last reading
-	counted    *cluster // the last reading with a count of heartbeats, or nil
+	counted    *cluster // the last reading whose count of heartbeats has proved all links, or nil
 	result     *Result
 	lock       *lock // nil while the database is too full for a lock
 	hasChanged bool  // a request that changes the cluster has been sent

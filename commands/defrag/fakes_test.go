@@ -44,7 +44,8 @@ type fakeCluster struct {
 	lease     int         // how many more questions find the lock
 	renewErr  error
 
-	hasAskedAll bool // a reading has waited for each machine
+	depth       health.Depth // of the last reading
+	hasAskedAll bool         // a reading has waited for each machine
 
 	faulty    health.Rows // shown instead of the members
 	faultLeft int         // for so many readings
@@ -122,6 +123,7 @@ func (f *fakeCluster) read(_ context.Context, r control.MembersRequest) (control
 		f.counts++
 		f.counted = slices.Clone(members)
 	}
+	f.depth = r.Depth
 	f.hasAskedAll = f.hasAskedAll || !r.IsQuick
 	f.uncounted = members.Serving().Without(f.counted.Serving()...)
 
@@ -195,6 +197,9 @@ func (f *fakeCluster) change(r maintenance.Request) error {
 		f.t.Errorf("%s at %s, but a dead link of %s would have been missed", r.Operation, m.Name, f.uncounted.Names("or"))
 	}
 
+	if r.Operation == maintenance.MoveLeader && f.depth != health.DepthHeartbeats {
+		f.t.Error("the hand-over follows a reading that would miss a dead link between followers")
+	}
 	if !f.hasAskedAll && r.Lease != lockLease {
 		f.t.Errorf("%s at %s, but a far half would have been missed", r.Operation, m.Name)
 	}

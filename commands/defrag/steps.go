@@ -17,8 +17,8 @@ import (
 	"etcdops/discover/prose"
 )
 
-// spareSteps are for the hand-over, and for steps that start over because the leader has changed or the lock has expired.
-const spareSteps = 5
+// spareSteps are for the hand-over with its count, and for steps that start over because the leader has changed or the lock has expired.
+const spareSteps = 10
 
 var errNoRoom = errors.New("the alarm NOSPACE stays")
 
@@ -126,11 +126,16 @@ func (r *run) step(ctx context.Context) error {
 		return nil
 	}
 
-	next := &r.pending()[0]
-	if successor := plan.Successor(r.cluster.Verdict); next.Leader && successor != nil {
-		return r.handOver(ctx, next, successor)
+	next, successor := &r.pending()[0], plan.Successor(r.cluster.Verdict)
+	switch {
+	case !next.Leader || successor == nil:
+		return r.defragment(ctx, next)
+	case r.cluster.Evidence().Depth != health.DepthHeartbeats:
+		// A follower's read proves its link to the leader, but only a new count proves its link to the successor.
+		r.counted = nil
+		return nil
 	}
-	return r.defragment(ctx, next)
+	return r.handOver(ctx, next, successor)
 }
 
 // caughtUp returns an error unless all members of the plan serve, and the defragmented ones have all the data. So if

@@ -103,8 +103,9 @@ func TestStepsWaitForTheCluster(t *testing.T) {
 	})
 }
 
-// A count of heartbeats takes seconds, so it is only repeated if it is old, or doesn't cover the members that serve.
-func TestHeartbeatsAreCountedOnce(t *testing.T) {
+// A count of heartbeats takes seconds, so it is only repeated if it is old, if it doesn't cover the members that serve, and
+// for the hand-over.
+func TestCountOfHeartbeatsIsReused(t *testing.T) {
 	const all = "lock, defragment m2, defragment m3, elect m2, defragment m1, unlock"
 	longFault := func(f *fakeCluster) error {
 		f.faulty, f.faultLeft = rowsOf("dense dense+behind fine dense dense"), 1+int(countMaxAge/retryPause)
@@ -115,9 +116,11 @@ func TestHeartbeatsAreCountedOnce(t *testing.T) {
 		"nothing to do":              {members: "dense dense dense", counts: -1},
 		"nothing to do in a dry run": {members: "dense dense dense", opts: Options{DryRun: true}, counts: -1},
 		"a dry run":                  {members: "fine fine fine", opts: Options{DryRun: true}, counts: 1},
-		"three members":              {members: "fine fine fine", want: all, counts: 1},
+		"three members":              {members: "fine fine fine", want: all, counts: 2},
+		"only the followers":         {members: "dense fine fine", want: "lock, defragment m2, defragment m3, unlock", counts: 1},
+		"only the leader":            {members: "fine dense dense", want: "lock, elect m2, defragment m1, unlock", counts: 1},
 		"after a compaction": {
-			members: "fine fine fine", opts: Options{Compact: true}, counts: 1,
+			members: "fine fine fine", opts: Options{Compact: true}, counts: 2,
 			want: "lock, compact m1, compact m3, compact m2, defragment m2, defragment m3, elect m2, defragment m1, unlock",
 		},
 		"a member comes back": {
