@@ -19,19 +19,29 @@ type onlyNearKey struct{}
 // OnlyNear returns a context with which Dial fails with ErrNotNear if the other machine's kernel doesn't reply within
 // nearLimit. Unlike a timeout, that depends neither on the name servers nor on how busy the two processes are.
 func OnlyNear(ctx context.Context) context.Context {
-	return context.WithValue(ctx, onlyNearKey{}, true)
+	ctx, begin := OnlyNearLater(ctx)
+	begin()
+	return ctx
+}
+
+// OnlyNearLater is like OnlyNear, but nearLimit only applies from the call of begin on, also to a Dial that is under way.
+func OnlyNearLater(ctx context.Context) (_ context.Context, begin func()) {
+	begun, begin := context.WithCancel(context.WithoutCancel(ctx))
+	return context.WithValue(ctx, onlyNearKey{}, begun), begin
 }
 
 // dialAddress connects to an IP address, and applies OnlyNear.
 func dialAddress(ctx context.Context, dialer net.Dialer, network, address string) (net.Conn, error) {
-	if ctx.Value(onlyNearKey{}) == nil {
+	begun, hasLimit := ctx.Value(onlyNearKey{}).(context.Context)
+	if !hasLimit {
 		return dialer.DialContext(ctx, network, address)
 	}
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	dialer.ControlContext = func(_ context.Context, network, address string, socket syscall.RawConn) error {
-		time.AfterFunc(nearLimit, func() {
+		context.AfterFunc(begun, func() {
+			time.Sleep(nearLimit)
 			if awaitsReply(socket) {
 				cancel(ErrNotNear)
 			}

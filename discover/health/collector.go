@@ -26,10 +26,7 @@ type Collector struct {
 
 // Collect asks the members of a list. It needs no quorum.
 func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List, depth Depth) Evidence {
-	if depth == DepthNear {
-		ctx = dial.OnlyNear(ctx)
-	}
-	e := Evidence{Depth: depth, Halves: list.Others, ListUnconfirmed: list.IsHidden, Silent: list.Silent, IsChosen: list.IsChosen, StrayOf: list.StrayOf, OnlyTLS: i.OnlyTLS, Members: i.inspectList(ctx, list)}
+	e := Evidence{Depth: depth, Halves: list.Others, ListUnconfirmed: list.IsHidden, Silent: list.Silent, IsChosen: list.IsChosen, StrayOf: list.StrayOf, OnlyTLS: i.OnlyTLS, Members: i.inspectList(ctx, list, depth)}
 	if len(list.Earlier) > 0 {
 		e.Earlier = list.Earlier[0]
 	}
@@ -133,7 +130,7 @@ func (c *Collector) listen(ctx context.Context, i *Inspector, list member.List, 
 		if len(rows.Serving()) < 2 {
 			return rows
 		}
-		now := i.inspectList(ctx, list)
+		now := i.inspectList(ctx, list, DepthHeartbeats)
 		if slices.EqualFunc(rows, now, sameState) {
 			return rows
 		}
@@ -181,7 +178,7 @@ func sameState(a, b Row) bool {
 
 // inspectList is like Inspect, but also compares the members' answers. If no voter answers at a URL of its own, it does
 // what the proxy does, and asks at the fallbacks.
-func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
+func (i *Inspector) inspectList(ctx context.Context, list member.List, depth Depth) Rows {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	members, fallbacks := list.Members, slices.Clone(list.Fallbacks)
@@ -191,7 +188,12 @@ func (i *Inspector) inspectList(ctx context.Context, list member.List) Rows {
 	answers := make(chan Rows, 1)
 	go func() { answers <- i.Inspect(ctx, fallbacks) }() // concurrently, so that the time limits don't add up
 
-	rows := i.Inspect(ctx, members)
+	onServingVoter := func() {}
+	asking := ctx
+	if depth == DepthNear {
+		asking, onServingVoter = dial.OnlyNearLater(ctx)
+	}
+	rows := i.inspectAll(asking, members, onServingVoter)
 	i.askAfterElection(ctx, members, rows)
 	isVoterAtOwnURL := func(r Row) bool { return r.Used && member.Advertisers(members, r.AnsweredAt) == 1 } // learners aren't Used
 	if !slices.ContainsFunc(rows, isVoterAtOwnURL) {

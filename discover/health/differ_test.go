@@ -76,7 +76,7 @@ func TestDifferingIsAskedTwice(t *testing.T) {
 				}
 				fakes[1].Answer.Header.Revision = test.first
 				fake.DialPipes(t, dialers)
-				rows := new(Inspector).inspectList(t.Context(), member.List{Members: members})
+				rows := new(Inspector).inspectList(t.Context(), member.List{Members: members}, DepthStatus)
 				if got := fakes[0].Requests.Load(); got != test.requests || rows[1].Problem != test.want || rows[1].Status != member.Healthy {
 					t.Errorf("%d requests, %+v", got, rows[1])
 				}

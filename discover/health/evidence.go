@@ -100,8 +100,8 @@ const (
 	DepthHeartbeats Depth = "listen"
 )
 
-// DepthNear is less than all others, and no report has it. It gets the status of the members that are near, and one read.
-// That is only good for choosing an endpoint, because a member that is far away counts as unreachable: see dial.OnlyNear.
+// DepthNear is less than all others, and no report has it. It gets each member's status and one read, and is only good
+// for choosing an endpoint: once a voter serves, a member that hasn't accepted the connection gets NoConnection.
 const DepthNear Depth = "near"
 
 // Limit says why a caller who can only ask a proxy doesn't know the other members.

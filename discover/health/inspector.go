@@ -43,10 +43,20 @@ type Inspector struct {
 // Inspect asks all members at the same time, each at its own client URLs, and returns their status in
 // the same order. It needs no quorum. If a field is unknown, Reason explains why.
 func (i *Inspector) Inspect(ctx context.Context, members []member.Member) Rows {
+	return i.inspectAll(ctx, members, func() {})
+}
+
+// inspectAll is Inspect, and calls onServingVoter for each voter that has served its read.
+func (i *Inspector) inspectAll(ctx context.Context, members []member.Member, onServingVoter func()) Rows {
 	rows := make(Rows, len(members))
 	var all sync.WaitGroup
 	for n, m := range members {
-		all.Go(func() { rows[n] = i.inspect(ctx, m, members) })
+		all.Go(func() {
+			rows[n] = i.inspect(ctx, m, members)
+			if rows[n].Serves && rows[n].Role == RoleVoter {
+				onServingVoter()
+			}
+		})
 	}
 	all.Wait()
 	for n := range rows {

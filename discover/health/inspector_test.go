@@ -156,7 +156,7 @@ func TestInspectSilentURLs(t *testing.T) {
 			fake.Leader(clusterA).Serve(t, "m1:2379")
 			rows := new(Inspector).inspectList(t.Context(), member.List{
 				Members: []member.Member{{ID: 1, Name: "m1", ClientURLs: c.urls}}, Fallbacks: []member.Member{{Name: "given", ClientURLs: []string{c.fallback}}},
-			})
+			}, DepthStatus)
 			if took := time.Since(start); len(rows) != 1 || rows[0].Status != c.status || took != c.took {
 				t.Errorf("%v: got %+v after %v", c, rows, took)
 			}
@@ -183,7 +183,7 @@ func TestInspectDuringElection(t *testing.T) {
 			m.Serve(t, name+":2379")
 			members = append(members, member.Member{ID: member.MemberID(id), Name: name, ClientURLs: []string{"http://" + name + ":2379"}})
 		}
-		v := Judge(Evidence{Members: new(Inspector).inspectList(t.Context(), member.List{Members: members})})
+		v := Judge(Evidence{Members: new(Inspector).inspectList(t.Context(), member.List{Members: members}, DepthStatus)})
 		if leader := v.Members.Leader(); v.Healthy != 2 || leader == nil || leader.Name != "m2" || v.Members[2].Heard {
 			t.Errorf("got %q, with the leader %v", v, leader)
 		}
@@ -201,7 +201,7 @@ func TestInspectHiddenLeader(t *testing.T) {
 			m.Serve(t, "m1:2379")
 			rows := new(Inspector).inspectList(t.Context(), member.List{Members: []member.Member{
 				{ID: 1, Name: "m1", ClientURLs: []string{"http://m1:2379"}}, {ID: 2, Name: "m2", ClientURLs: []string{fake.SilentURL}},
-			}})
+			}}, DepthStatus)
 			if rows[1].Heard != want {
 				t.Errorf("status in term %d, read in term 7: got %t", statusTerm, rows[1].Heard)
 			}

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"etcdops/discover/dial"
 	"etcdops/discover/remote"
 )
 
@@ -100,7 +101,7 @@ func connectionProblem(err error) Code {
 		return ItsCertificate
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return Stopped
-	case errors.Is(err, remote.ErrNoConnection), errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+	case errors.Is(err, remote.ErrNoConnection), errors.Is(err, dial.ErrNotNear), errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return NoConnection
 	case errors.Is(err, remote.ErrNoResponse), errors.Is(err, remote.ErrNoHandshake):
 		return Hangs

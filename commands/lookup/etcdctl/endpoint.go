@@ -39,19 +39,22 @@ func (cmd *command) connection(ctx context.Context) (Connection, error) {
 func (cmd *command) members(ctx context.Context) (*lookup.Members, error) {
 	if !cmd.line.SavesSnapshot() && !cmd.line.NeedsAllVoters() {
 		answer, err := cmd.target.Members(ctx, lookup.Question{Depth: health.DepthNear, IsQuick: true})
-		if err != nil || hasBestEndpoint(ctx, answer) {
+		if err != nil || !mayLackBestEndpoint(ctx, answer) {
 			return answer, err
 		}
 	}
 	return cmd.target.Members(ctx, lookup.Question{Depth: health.DepthStatus})
 }
 
-// hasBestEndpoint reports whether a voter serves at its own URL, and no member that would be preferred is missing.
-func hasBestEndpoint(ctx context.Context, answer *lookup.Members) bool {
+// mayLackBestEndpoint reports whether health.DepthNear may have given up a member that would be chosen.
+func mayLackBestEndpoint(ctx context.Context, answer *lookup.Members) bool {
 	rows := answer.Evidence.Members
-	usable := rows.Voters().Serving().Where(func(m *health.Row) bool { return m.Used && m.Fallback == "" })
-	preferred := slices.Concat(rows.Where(answer.IsInFile), answer.Here(ctx))
-	return len(usable) > 0 && (len(preferred) == 0 || preferred[0].Answers())
+	serving, givenUp := rows.Voters().Serving(), rows.Where(func(m *health.Row) bool { return m.Problem == health.NoConnection })
+	if len(serving) == 0 || len(givenUp) == 0 { // it has waited for all
+		return false
+	}
+	isUsable := slices.ContainsFunc(serving, func(m health.Row) bool { return m.Used })
+	return !isUsable || slices.ContainsFunc(givenUp, func(m health.Row) bool { return answer.IsInFile(&m) || answer.Here(ctx).Has(&m) })
 }
 
 // endpointOf returns the URL of the preferred member or, for a command that must outlive that member, those of all
