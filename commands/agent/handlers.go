@@ -112,6 +112,9 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	inspector.MetricsURLs, inspector.Endpoints = r.MetricsURLs, status.Endpoints
 	evidence, list := h.collect(ctx, inspector, r)
 	report.ListAt, report.Evidence = *status.ListAt, evidence
+	if r.IsQuick { // the list is now that of this request's refresh
+		report.NotNear = h.follower.Last().NotNear
+	}
 
 	status = h.Status() // the proxy has checked the members meanwhile, and may have a new list
 	h.addSearchFailure(&report.Evidence)

@@ -360,6 +360,7 @@ func collect(ctx context.Context, r *discover.Resolution, inspector *health.Insp
 		Via: r.UsedSource(), ClusterID: r.ClusterID, ListAt: time.Now(),
 		Evidence: cmp.Or(q.Collector, new(health.Collector)).Collect(ctx, inspector, r.List(), q.Depth),
 	}
+	answer.NotNear = r.List().NotNear
 	inspector.AddForeign(ctx, &answer.Evidence, r.ClusterID, r.Foreign)
 	return answer
 }

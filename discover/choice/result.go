@@ -21,6 +21,7 @@ func (s *search) result(winner candidate) Choice {
 		Earlier: earlier, Others: winner.halves, Removed: banned, IsChosen: s.pin.Basis != Found, StrayOf: s.pin.StrayOf,
 	}
 	list.Silent = s.silentBeside(winner.Answer)
+	list.NotNear = s.notNear(winner.Answer)
 	list.Fallbacks = s.fallbacks(list, winner.Answer)
 
 	choice.Next = Memory{

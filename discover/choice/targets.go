@@ -50,11 +50,7 @@ func (s *search) needsAnswer(t Target, ours Answer) bool {
 	}
 
 	// If half of the named members have left the list, they may have been removed by force, and still have a quorum.
-	gone := where(s.named(), func(named Target) bool {
-		a := s.answerOf(named)
-		return a != nil && a.IsNotNear && !listsURL(ours.Members, named.URL)
-	})
-	if len(gone) > 0 && 2*len(gone) >= len(s.named()) {
+	if gone := s.notNear(ours); len(gone) > 0 && 2*len(gone) >= len(s.named()) {
 		return true
 	}
 
@@ -64,6 +60,16 @@ func (s *search) needsAnswer(t Target, ours Answer) bool {
 	}
 	agreeing := where(answers, func(a Answer) bool { return a.ClusterID == ours.ClusterID && !a.IsHidden && a.agrees(ours) })
 	return s.known.Purpose != Foreign && !isQuorum(agreeing, ours.Members) // Foreign doesn't ask the members
+}
+
+// notNear returns List.NotNear.
+func (s *search) notNear(ours Answer) (urls []string) {
+	for _, t := range s.named() {
+		if a := s.answerOf(t); a != nil && a.IsNotNear && !listsURL(ours.Members, t.URL) {
+			urls = append(urls, t.URL)
+		}
+	}
+	return urls
 }
 
 // allTargets returns the source's URLs, and those of all voters, also of other halves and of banned and earlier members.

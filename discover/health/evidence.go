@@ -30,6 +30,7 @@ type Evidence struct {
 	OnlyTLS         bool `json:"only_tls,omitempty"`         // see member.List.OnlyTLS
 
 	Silent   []string         `json:"silent_urls,omitempty"`    // see member.List
+	NotNear  []string         `json:"unasked_urls,omitempty"`   // see member.List
 	IsChosen bool             `json:"cluster_chosen,omitempty"` // see member.List
 	StrayOf  member.ClusterID `json:"stray_of,omitempty"`       // see member.List
 

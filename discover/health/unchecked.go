@@ -32,6 +32,7 @@ const (
 	PeerTrust      Gap = "peer_trust"        // the members may have settings with which they accept these members' unusual certificates
 	NoUser         Gap = "alarms"            // with auth, a member only shows its alarms and its log to a user
 	NotProbed      Gap = "writes"            // a WriteProbe was wanted for these members' versions, but wasn't possible
+	FormerURLs     Gap = "former_members"    // see Evidence.NotNear
 	NoMembers      Gap = "members"           // see Limit
 )
 
@@ -69,6 +70,9 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 
 	if v.evidence.OldList || (v.evidence.ListUnconfirmed && v.evidence.Limit == NoLimit) {
 		add(OldList, v.Members)
+	}
+	if len(v.evidence.NotNear) > 0 {
+		add(FormerURLs, v.Members)
 	}
 	if v.Has(Corrupt) && !slices.ContainsFunc(v.Members, func(m Row) bool { return v.hasWrongData(&m) }) {
 		add(WhoseData, members)
@@ -141,6 +145,8 @@ func (v *Verdict) describeGap(code Gap, members Rows) string {
 		return "whether the others accept the peer " + english.PluralWord(len(members), "certificate", "") + " of " + names + ", because the issuer or the key usage is unusual"
 	case NoUser:
 		return "alarms and differing data, because auth is enabled and there is no --user"
+	case FormerURLs:
+		return "whether another half runs at " + english.WordSeries(v.evidence.NotNear, "or") + ", for which only --check waits"
 	case NotProbed:
 		return "a write"
 	case NoMembers: // its text is the default, below

@@ -62,6 +62,8 @@ type List struct {
 	// Silent are the source's other URLs that haven't answered, if there is only one member. They may be those of a
 	// cluster to which it belongs.
 	Silent []string
+	// NotNear are the source's URLs that aren't in the list, and that a quick search hasn't waited for.
+	NotNear []string
 	// IsChosen means that the operator has decided for this cluster, and it hasn't just answered at the source.
 	IsChosen bool
 	// StrayOf is a cluster with a higher revision to which our only member belongs, or may belong, or 0. Nobody has
