@@ -126,7 +126,7 @@ func (c *cluster) usable() error {
 	case c.user.Name == "" && (len(hidden) > 0 || hasAuth): // during NOSPACE, old releases let anybody compact
 		return loginFailure(logInHint, maintenance.ErrNotRoot)
 	case len(hidden) > 0:
-		return loginFailure(c.user.Hint(), fmt.Errorf("%s refuses the login: %s", hidden[0].Name, hidden[0].Reason))
+		return loginFailure(c.user.Hint(), fmt.Errorf("%s refuses the user %s: %s", hidden[0].Name, c.user.ShownName(), hidden[0].Reason))
 	case c.Evidence().ListUnconfirmed:
 		return console.MarkRetryable(refusal(seeMembers, "can't get the member list, which needs a login and therefore a quorum"))
 	case len(plan.MayBeBlocked(c.Verdict)) > 0:

@@ -49,10 +49,16 @@ type Credentials struct {
 	Source   string `json:"source,omitempty"` // where the password is from, such as "ETCDCTL_USER"; "" if it was typed
 }
 
+// ShownName returns the name for a message. It ends at a colon, because the rest is probably a password.
+func (c Credentials) ShownName() string {
+	name, _, _ := strings.Cut(c.Name, ":")
+	return name
+}
+
 // Hint says what to check if the members refuse the login.
 func (c Credentials) Hint() prose.Text {
-	if name, _, hasColon := strings.Cut(c.Name, ":"); hasColon { // the rest is probably a password
-		return prose.F("with a password from %s, all of ETCDCTL_USER is the name: set it to %s, or give the password only there", c.Source, name)
+	if c.ShownName() != c.Name {
+		return prose.F("with a password from %s, all of ETCDCTL_USER is the name: set it to %s, or give the password only there", c.Source, c.ShownName())
 	}
 	return prose.F("check the name %s, and the password from %s", c.Name, cmp.Or(c.Source, "the prompt"))
 }

@@ -100,7 +100,7 @@ func LogIn(ctx context.Context, c *clientv3.Client, login Credentials) (context.
 	}
 	answer, err := c.Authenticate(ctx, login.Name, login.Password)
 	if err != nil {
-		return nil, fmt.Errorf("log in as %s: %w", login.Name, err)
+		return nil, fmt.Errorf("log in as %s: %w", login.ShownName(), err)
 	}
 	return metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, answer.Token), nil
 }

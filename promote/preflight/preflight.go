@@ -274,9 +274,9 @@ func (c *check) refuseLogin() {
 	switch {
 	case c.loginErr == nil: // the login worked, or none is needed
 	case errors.Is(c.loginErr, cluster.ErrWrongPassword):
-		c.refuse(c.user.Hint(), "user %s: %v", c.user.Name, c.loginErr)
+		c.refuse(c.user.Hint(), "user %s: %v", c.user.ShownName(), c.loginErr)
 	case c.user.Name != "":
-		c.refuse(cluster.UserHint, "user %s: %v", c.user.Name, c.loginErr)
+		c.refuse(cluster.UserHint, "user %s: %v", c.user.ShownName(), c.loginErr)
 	case c.isDryRun && !c.isHidden:
 		c.note("auth is enabled: %s", cluster.UserHint)
 	default:
