@@ -112,9 +112,6 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 	inspector.MetricsURLs, inspector.Endpoints = r.MetricsURLs, status.Endpoints
 	evidence, list := h.collect(ctx, inspector, r)
 	report.ListAt, report.Evidence = *status.ListAt, evidence
-	if r.IsQuick { // the list is now that of this request's refresh
-		report.NotNear = h.follower.Last().NotNear
-	}
 
 	status = h.Status() // the proxy has checked the members meanwhile, and may have a new list
 	h.addSearchFailure(&report.Evidence)
@@ -178,37 +175,45 @@ func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, r c
 		wait *= 3
 	}
 
-	refreshed := make(chan error, 1)
+	refreshed := make(chan refreshResult, 1)
 	refreshing, done := context.WithTimeout(ctx, wait)
 	defer done()
 	go func() { // after an error, the last list stays
-		var err error
+		var result refreshResult
 		if r.Depth == health.DepthStatus {
-			_, err = h.follower.Refresh(refreshing)
+			result.list, result.err = h.follower.Refresh(refreshing)
 		} else {
-			_, err = h.follower.RefreshAll(refreshing, inspector.Login, r.IsQuick)
+			result.list, result.err = h.follower.RefreshAll(refreshing, inspector.Login, r.IsQuick)
 		}
-		refreshed <- err
+		refreshed <- result
 		done()
 	}()
 
 	evidence, list := h.collectLast(ctx, inspector, r)
 	<-refreshing.Done() // the refresh has ended, or has run out of time
+	result := refreshResult{err: refreshing.Err()}
+	if len(refreshed) > 0 {
+		result = <-refreshed
+	}
+
 	if hasChanged(last, h.follower.Last()) {
 		h.refresh(ctx) // otherwise the proxy would report on the old list
 		inspector.Endpoints = h.Status().Endpoints
-		return h.collectLast(ctx, inspector, r)
+		evidence, list = h.collectLast(ctx, inspector, r)
+	} else if result.err != nil {
+		// At DepthStatus, only the advice for an unstarted member depends on the list's age.
+		evidence.OldList = r.Depth != health.DepthStatus || len(evidence.Members.Where((*health.Row).IsOnlyAdded)) > 0
 	}
-
-	// At DepthStatus, only the advice for an unstarted member depends on the list's age.
-	ageMatters := r.Depth != health.DepthStatus || len(evidence.Members.Where((*health.Row).IsOnlyAdded)) > 0
-	select {
-	case err := <-refreshed:
-		evidence.OldList = ageMatters && err != nil
-	default: // the refresh hasn't ended in time
-		evidence.OldList = ageMatters
+	if result.err == nil {
+		evidence.NotNear = result.list.NotNear
 	}
 	return evidence, list
+}
+
+// refreshResult is what a refresh of the member list has returned.
+type refreshResult struct {
+	list member.List
+	err  error
 }
 
 // collectLast asks the members of the last list. All machines may poll at health.DepthStatus, so up to that depth it only
