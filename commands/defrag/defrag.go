@@ -104,14 +104,8 @@ func (r *run) plan(ctx context.Context) error {
 	if err := awaitUnlocked(ctx, r.cluster, &r.progress); err != nil {
 		return err
 	}
-	if err := r.cluster.check(ctx); err != nil {
+	if err := r.prepare(ctx); err != nil {
 		return err
-	}
-
-	if len(newResult(r.cluster.id, r.cluster.Verdict, r.Compact).names(LittleGain)) > 0 {
-		if err := r.cluster.countFreeSpace(ctx); err != nil {
-			return err
-		}
 	}
 
 	decide := func() error {
@@ -125,6 +119,18 @@ func (r *run) plan(ctx context.Context) error {
 		return err
 	}
 	return r.await(ctx, health.DepthHeartbeats, 0, decide) // a dry run has no reading for the first member
+}
+
+// prepare checks that each voter can be defragmented, and makes the members count their free space if that may matter.
+func (r *run) prepare(ctx context.Context) error {
+	defer r.env.Await("checking the access to the members, and their free space")()
+	if err := r.cluster.check(ctx); err != nil {
+		return err
+	}
+	if len(newResult(r.cluster.id, r.cluster.Verdict, r.Compact).names(LittleGain)) == 0 {
+		return nil
+	}
+	return r.cluster.countFreeSpace(ctx)
 }
 
 // awaitOtherRun waits for a member that is blocked, unless the run that blocks it is alive.
