@@ -83,14 +83,14 @@ func (a *adviser) afterCompaction() prose.Text {
 	if a.platform.ManagesMembers() { // the API server of Kubernetes compacts the history
 		return more
 	}
-	setting := prose.Text("`--auto-compaction-retention 1h`")
+	setting := prose.Text("`--auto-compaction-retention 1h` or ETCD_AUTO_COMPACTION_RETENTION=1h (for a config file, see that help)")
 	if a.EtcdConfig != "" { // without the mode in that file, etcd 3.4 and 3.5 don't start
 		setting = prose.F(`auto-compaction-mode: "periodic" and auto-compaction-retention: "1h" in %s`, a.EtcdConfig)
 	}
 	if a.all.WereNeverCompacted() {
-		return prose.F("%s The history has never been compacted, so also give each member %s.", more, setting)
+		return prose.F("%s The history has never been compacted, so also give each member %s, and restart them one at a time.", more, setting)
 	}
-	return prose.F("%s Unless something compacts the history regularly, also give each member %s.", more, setting)
+	return prose.F("%s Unless something compacts the history regularly, also give each member %s, and restart them one at a time.", more, setting)
 }
 
 // defrag returns the step's "etcdops defrag", for the same cluster.
