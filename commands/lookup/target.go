@@ -44,7 +44,17 @@ type Target struct {
 // etcdctl's variables.
 func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 	q.login = t.login
-	answer, err := t.asker.Members(ctx, q)
+	first := q
+	mayCount := q.Depth != health.DepthNear && q.Depth != health.DepthStatus
+	if mayCount && t.login.Name == "" && !t.hasTriedEtcdctl && t.finder.Getenv("ETCDCTL_USER") != "" {
+		first.Depth, first.IsQuick = health.DepthNear, true // it shows whether they ask for one, without a count of heartbeats
+	}
+	return t.ask(ctx, first, q)
+}
+
+// ask is Members, and begins with the question first. It only returns the answer to q.
+func (t *Target) ask(ctx context.Context, first, q Question) (*Members, error) {
+	answer, err := t.asker.Members(ctx, first)
 	if err != nil {
 		return nil, t.withAlternative(ctx, err)
 	}
@@ -64,6 +74,10 @@ func (t *Target) Members(ctx context.Context, q Question) (*Members, error) {
 		}
 		t.finder.Notef("%s ignored: %v", t.login.Source, err) // a check doesn't need the login
 		t.login = q.login
+	}
+
+	if first != q {
+		return t.ask(ctx, q, q)
 	}
 
 	answer.Login = t.login
