@@ -45,7 +45,7 @@ type Member struct {
 
 	SizeAfter int64   `json:"db_size_after,omitempty"`
 	Seconds   float64 `json:"seconds,omitempty"`
-	Successor string  `json:"handed_over_to,omitempty"`
+	Successor string  `json:"handed_over_to,omitempty"` // the member that has taken over its leadership
 }
 
 // Outcome is the status of a member's defragmentation.

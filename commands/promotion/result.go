@@ -31,12 +31,12 @@ type Result struct {
 	Plan        *promote.Plan       `json:"plan,omitempty"`
 	Demotion    *Demotion           `json:"demotion,omitempty"`
 	MemberID    member.MemberID     `json:"member_id,omitempty"`
-	Done        []string            `json:"done,omitempty"`
+	Done        []string            `json:"done,omitempty"` // the steps, such as promote.StepAdd
 	Left        []string            `json:"left,omitempty"`
 	Variables   map[string]string   `json:"variables,omitempty"`
 	Unset       []string            `json:"unset,omitempty"`
 	Refusals    []preflight.Refusal `json:"refusals,omitempty"`
-	MustBeEqual []string            `json:"must_be_equal,omitempty"`
+	MustBeEqual []string            `json:"must_be_equal,omitempty"` // in a dry run: the flags that can't be read on the other members
 	Notes       []prose.Text        `json:"notes,omitempty"`
 	Failed      int                 `json:"failed_requests"`
 	Downtime    float64             `json:"downtime_seconds,omitempty"` // see promote.State
@@ -46,7 +46,7 @@ type Result struct {
 // Demotion is what a demotion would do.
 type Demotion struct {
 	VotersLeft       int      `json:"voters_left"`
-	ClosedClientURLs []string `json:"closed_client_urls"`
+	ClosedClientURLs []string `json:"closed_client_urls"`    // the URLs that will close
 	KeptData         string   `json:"kept_data,omitempty"`   // "" with --discard-data
 	DeletedLog       string   `json:"deleted_log,omitempty"` // the member's --wal-dir, unless its log is kept
 }

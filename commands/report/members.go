@@ -25,8 +25,8 @@ import (
 	"etcdops/discover/source"
 )
 
-// Members is the result of "proxy members". docs/reference/json.md lists all its keys: these fields, and those of
-// control.Members, which has a health.Row for each member.
+// Members is the result of "proxy members". Its keys are these fields, and those of control.Members, which has a
+// health.Row for each member. docs/reference/json.md lists the keys that are meant for scripts.
 type Members struct {
 	control.Members
 	Health    *health.Verdict    `json:"health"`

@@ -32,7 +32,7 @@ type Test struct {
 // Report is the result of a Test.
 type Report struct {
 	Passed    bool       `json:"passed"`
-	ReadOnly  bool       `json:"read_only"`
+	ReadOnly  bool       `json:"read_only"` // --read-only was set
 	Endpoints []Endpoint `json:"endpoints"`
 }
 
@@ -40,7 +40,7 @@ type Report struct {
 type Endpoint struct {
 	URL        string           `json:"url"`
 	ClusterID  member.ClusterID `json:"cluster_id"`
-	Key        string           `json:"key"`
+	Key        string           `json:"key"` // the random key that was used at this URL
 	Steps      []Step           `json:"steps"`
 	FailedStep StepName         `json:"failed_step,omitempty"`
 	Error      string           `json:"error,omitempty"`

@@ -45,7 +45,7 @@ const (
 // Latency is the 99th percentile of the time for an operation. etcd only counts operations in
 // histogram buckets, so it is a range.
 type Latency struct {
-	Over  member.Milliseconds `json:"over_ms"`
+	Over  member.Milliseconds `json:"over_ms"`            // the start of the range of etcd's histogram that has the slow operations
 	UpTo  member.Milliseconds `json:"up_to_ms,omitempty"` // 0 = etcd has no range for such a long time
 	Count int                 `json:"count"`              // the number of all operations
 	Slow  int                 `json:"count_over"`         // the number of operations that took longer than Over

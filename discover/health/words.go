@@ -13,7 +13,7 @@ import (
 
 // Sentences are parts of the verdict for people. Each is "" if there is nothing to say.
 type Sentences struct {
-	Split   string `json:"split,omitempty"`
+	Split   string `json:"split,omitempty"`   // says that several clusters have this ID
 	Alarm   string `json:"alarm,omitempty"`   // why writes fail although there is a quorum
 	Warning string `json:"warning,omitempty"` // what may stop writes later
 	Differs string `json:"differs,omitempty"` // says which members have other data than the rest

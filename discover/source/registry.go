@@ -38,7 +38,7 @@ type Service struct {
 // Registry is what a discovery service knows about a token: the size of the new cluster, and which
 // members have registered. Members that were added after the bootstrap are not in it.
 type Registry struct {
-	Size    int            `json:"size"`
+	Size    int            `json:"size"`    // the cluster's size, as the discovery service has it
 	Members []Registration `json:"members"` // the entries, in the order of their creation
 }
 

@@ -28,12 +28,12 @@ type Plan struct {
 	// These are unknown while etcd runs.
 	LastTerm  uint64   `json:"last_term,omitempty"`
 	LastIndex uint64   `json:"last_index,omitempty"`
-	Alarms    []string `json:"alarms,omitempty"`
+	Alarms    []string `json:"alarms,omitempty"` // the alarms that stay
 
 	// These are empty if the member is alone.
 	Etcd       etcd.Binary `json:"etcd,omitzero"`
 	Backup     string      `json:"backup,omitempty"`
-	BackupSize int64       `json:"backup_size,omitempty"`
+	BackupSize int64       `json:"backup_size,omitempty"` // the maximum size of the copy in Backup
 	// RaisesRevision means that the history is compacted, which ends all watches. It is false from an agent up to 1.3.0.
 	RaisesRevision bool `json:"raises_revision,omitempty"`
 
