@@ -20,8 +20,8 @@ func newProxyStartCommand(env *Env) *cli.Command {
 		Description: `Listens for etcd clients, and forwards each request to a healthy member. It finds the cluster
 through the first of the five numbered flags that works.
 
-If none is set, it asks localhost:2380 and localhost:7001. After a restart, it first tries its saved
-member list. Each flag can also be an ETCD_ variable, or a key in --config-file.
+If none is set, it asks localhost:2380 and localhost:7001. After a restart, it first tries the members
+in its cluster file. Each flag can also be an ETCD_ variable, or a key in --config-file.
 
 Usual flags: discovery discovery-token discovery-srv initial-cluster endpoints listen-client-urls data-dir
 

@@ -243,7 +243,7 @@ func TestRetiredMachineWithoutAQuorum(t *testing.T) {
 	})
 }
 
-// All members were replaced while the proxy was off, and a retired machine still gives the saved list.
+// All members were replaced while the proxy was off, and a retired machine still gives the cluster file.
 func TestRetiredMachineAndSRVRecords(t *testing.T) {
 	const record = "_etcd-server._tcp.example.test. 1 IN SRV 0 0 2380 "
 	fake.NewDNS(t, record+"etcd.m1.", "etcd.m1. 1 IN A 127.0.0.1").Use(t)

@@ -193,13 +193,13 @@ func TestErrorHasEachCauseOnce(t *testing.T) {
 			"two sources",
 			Config{InitialCluster: cluster(a)},
 			file("initial-cluster=" + a),
-			"saved member list, initial-cluster: " + a + ": connection refused",
+			"cluster file, initial-cluster: " + a + ": connection refused",
 		},
 		{
 			"a file for other flags",
 			Config{InitialCluster: cluster(a)},
 			file("discovery-token=secret"),
-			a + ": connection refused; the saved member list isn't used: FILE was written for other flags; if its members are still the right ones, name one in the flags: " + a,
+			a + ": connection refused; the cluster file isn't used: FILE was written for other flags; if its members are still the right ones, name one in the flags: " + a,
 		},
 		{"a source without peers", Config{DiscoveryURL: a + "/token"}, "", "discovery: connection refused"},
 	} {

@@ -115,7 +115,7 @@ func (c Config) readRegistry(ctx context.Context, q choice.Question, report *Sou
 	if q.Source == SourceDiscoveryToken {
 		service.URL = ""
 	}
-	if q.HasSavedList && c.BootstrapWait == 0 {
+	if q.HasClusterFile && c.BootstrapWait == 0 {
 		// Don't wait for a registry that has lost entries. The members of the known cluster may
 		// come back, and the next refresh asks them.
 		c.BootstrapWait = -1

@@ -66,11 +66,7 @@ func noMember(sources []Source) NoMemberError {
 	peersOnly := true
 	for _, s := range sources {
 		if s.State == SourceFailed {
-			name := s.Name
-			if name == SourceClusterFile {
-				name = "saved member list"
-			}
-			failed, causes = append(failed, name), append(causes, s.cause)
+			failed, causes = append(failed, s.Name), append(causes, s.cause)
 			peersOnly = peersOnly && len(s.URLs) > 0
 		}
 	}
@@ -86,7 +82,7 @@ func unusedFile(file Source) prose.Text {
 	if file.State != SourceNotUsed {
 		return ""
 	}
-	return prose.F("; the saved member list isn't used: %s; if its members are still the right ones, name one in the flags: %s", file.cause, joinSome(file.URLs, ", "))
+	return prose.F("; the cluster file isn't used: %s; if its members are still the right ones, name one in the flags: %s", file.cause, joinSome(file.URLs, ", "))
 }
 
 // groupByCause returns "NAME, NAME: CAUSE; NAME: CAUSE", with each cause once. Long lists end with "…".

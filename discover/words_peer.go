@@ -126,7 +126,7 @@ const pinnedByProxy = "the running proxy"
 func (s *search) pinnedBy(pin choice.Pin) string {
 	return map[choice.PinnedBy]string{
 		choice.BySetting:  cmp.Or(s.config.PinnedBy, "--cluster-id"),
-		choice.ByFile:     "the saved member list " + pin.Path,
+		choice.ByFile:     "the cluster file " + pin.Path,
 		choice.ByAnswer:   "the first answer",
 		choice.BySize:     "the choice of the larger cluster",
 		choice.ByOperator: "etcdops proxy accept-cluster",

@@ -140,7 +140,7 @@ func describeVoucher(v *choice.Voucher) string {
 func (s *search) whyIgnored(attempt choice.Attempt) prose.Text {
 	switch {
 	case attempt.Kind == choice.Default:
-		return "only used if no member list was saved"
+		return "only used if there is no cluster file"
 	case s.file.State == choice.FromEtcd:
 		return prose.F("%s is from etcd's own proxy, and a flag now says where the cluster is", s.file.Path)
 	}
@@ -162,9 +162,9 @@ func (s *search) whyUnreadable(attempt choice.Attempt, err error) prose.Text {
 	if attempt.Kind != choice.Saved {
 		return printable(prose.OfError(err))
 	}
-	hint := cmp.Or(datadir.Hint(err, s.file.Path), "the saved member list may be intact")
+	hint := cmp.Or(datadir.Hint(err, s.file.Path), "the cluster file may be intact")
 	if errors.As(err, new(contentError)) {
-		hint = "delete or repair this saved member list"
+		hint = "delete or repair this cluster file"
 	}
 	if inPath, ok := errors.AsType[*fs.PathError](err); ok {
 		err = inPath.Err // the message already contains the path

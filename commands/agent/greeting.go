@@ -77,7 +77,7 @@ func (a *agent) howFound() string {
 	case "":
 		return "through the member on this machine"
 	case discover.SourceClusterFile:
-		return "through the member list saved in " + a.conf.DataDir
+		return "through the cluster file in " + a.conf.DataDir
 	case discover.SourceDefault:
 		return "at etcd's default peer URLs on this machine"
 	default:

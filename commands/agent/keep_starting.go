@@ -129,7 +129,7 @@ func explainStart(conf *config.Config, err error) (retryTimeout time.Duration, _
 	case errors.As(err, &listen) && strings.HasPrefix(listen.URL, "unix"):
 		hint = prose.F("choose a path in %s where a socket can be created", listen.Setting)
 	case errors.As(err, &listen):
-		hint = prose.F("choose an address of this host in %s", listen.Setting)
+		hint = prose.F("choose an address of this machine in %s", listen.Setting)
 	case errors.Is(err, fs.ErrPermission) && errors.As(err, &path) && path.Path == absolute && !conf.IsSet(&conf.DataDir):
 		hint = prose.F("set --data-dir to a directory of user %s, such as one that StateDirectory= in its unit creates", datadir.UserName(os.Geteuid()))
 	case errors.As(err, new(*datadir.LockedError)):

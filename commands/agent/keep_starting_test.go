@@ -79,7 +79,7 @@ func TestExplainStart(t *testing.T) {
 		retryTimeout time.Duration
 		hint         string
 	}{
-		{"an address that comes late", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRNOTAVAIL}, forever, "choose an address of this host"},
+		{"an address that comes late", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRNOTAVAIL}, forever, "choose an address of this machine"},
 		{"an address in use", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EADDRINUSE}, shortRetryTimeout, "ss -ltnp"},
 		{"a port for root", &ports.ListenError{URL: "http://10.0.0.1:80", Err: syscall.EACCES}, 0, "CAP_NET_BIND_SERVICE"},
 		{"a directory for root", &ports.ListenError{URL: "unix:///run/p", Err: syscall.EACCES}, forever, "where a socket can be created"},

@@ -90,7 +90,7 @@ func noClusterHint(sources *discover.Config, r *discover.Resolution) prose.Text 
 		return "check whether a member is listening there; a token only names the first members, so name a present one with --initial-cluster, or use a new token for a new cluster"
 	case slices.ContainsFunc(r.Errors(), isLookupTimeout):
 		return "check that this machine can reach the name servers in /etc/resolv.conf, also through firewalls and network policies"
-	case slices.ContainsFunc(r.Sources, isSilentSavedList): // these URLs have worked before, as before a power failure
+	case slices.ContainsFunc(r.Sources, isSilentClusterFile): // these URLs have worked before, as before a power failure
 		return "start the members, which may not answer until a quorum runs; if they run, check the network, and whether their URLs have changed"
 	case len(r.Peers) > 0:
 		return "check the URL, and whether a member is listening there; client URLs (usually port 2379) belong in --endpoints, and peer URLs (2380) in --initial-cluster"
@@ -117,7 +117,7 @@ func isLookupTimeout(err error) bool {
 	return isLookup && failure.IsTimeout
 }
 
-// isSilentSavedList reports whether a source is the cluster file, and its members were asked in vain.
-func isSilentSavedList(s discover.Source) bool {
+// isSilentClusterFile reports whether a source is the cluster file, and its members were asked in vain.
+func isSilentClusterFile(s discover.Source) bool {
 	return s.Name == discover.SourceClusterFile && s.State == discover.SourceFailed && len(s.URLs) > 0
 }

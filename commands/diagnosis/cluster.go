@@ -2,6 +2,14 @@
 // pass. Call [OfCluster] or [OfAgent]. It asks nobody, and has no sentences: package report makes those.
 //
 // health.Judge judges the members. This package adds what only a command knows, and judges this machine's agent.
+// The whole way has five steps:
+//
+//  1. A health.Collector asks the members, and returns evidence: who answered what, and what couldn't be asked. The agent
+//     adds what its proxy has seen.
+//  2. health.Judge turns the evidence into a verdict: a state, and problems with codes.
+//  3. This package completes the evidence for the judge, and decides whether a check passes.
+//  4. Package plan puts the remedies in order.
+//  5. Package report turns codes and steps into sentences, and into commands that fit the platform.
 package diagnosis
 
 import (

@@ -334,7 +334,7 @@ func (c *cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Te
 func (c *cluster) describe(source string) string {
 	switch {
 	case source == discover.SourceClusterFile:
-		return "the saved member list in " + c.conf.DataDir
+		return "the cluster file in " + c.conf.DataDir
 	case source == discover.SourceDefault:
 		return "etcd's default peer URLs on localhost"
 	case c.way.Place == choose.DefaultClientURL:

@@ -190,7 +190,7 @@ func (a *Agent) asker(ctx context.Context, conf *config.Config) asker {
 	case a.Forbidden:
 		return newGuest(ctx, a, conf)
 	case a.NamedDir != "" && !a.Client().IsListening(ctx):
-		return &savedList{agent: a, conf: conf}
+		return &clusterFile{agent: a, conf: conf}
 	}
 	return &socket{agent: a, conf: conf}
 }

@@ -37,7 +37,7 @@ var precedence = []struct{ line, machine, want string }{
 	{"members --config-file member.env", "p", "member.env"},
 	{"members --config-file quiet.yaml", "p", "proxy p"},
 	{"members --data-dir q", "p q", "proxy q"},
-	{"members --data-dir stopped", "p", "saved list stopped"},
+	{"members --data-dir stopped", "p", "cluster file stopped"},
 	{"ETCD_INITIAL_CLUSTER=http://a:1 members --data-dir p", "p", "proxy p"},
 	{"ETCD_ENDPOINTS=a:1 members --data-dir p --config-file quiet.yaml", "p", "proxy p"},
 	{"ETCDCTL_CACERT=ca members --endpoints a:1", "p", "flags, flags with etcdctl's files"},
@@ -70,7 +70,7 @@ var precedence = []struct{ line, machine, want string }{
 	{"members", "p q", "exit 2"},
 	{"ETCDCTL_ENDPOINTS=a:1 members", "p", "proxy p"},
 	{"ETCDCTL_ENDPOINTS=a:1 members", "kubeadm kubeadm-data", "etcdctl's variables"},
-	{"members", "failed kubeadm kubeadm-data", "saved list service"},
+	{"members", "failed kubeadm kubeadm-data", "cluster file service"},
 
 	// A platform's file that names a cluster.
 	{"members", "kubeadm kubeadm-data comments debian-data apiserver", "etcd.yaml"},
@@ -110,7 +110,7 @@ var precedence = []struct{ line, machine, want string }{
 	{"ETCD_ENDPOINTS=a:1 status", "p", "proxy p"},
 	{"ETCD_DATA_DIR=q status", "p q", "proxy q"},
 	{"status", "p q", "exit 2"},
-	{"status", "promoted", "saved list service"},
+	{"status", "promoted", "cluster file service"},
 	{"status", "kubeadm kubeadm-data", "exit 8"},
 	{"status", "blocked kubeadm kubeadm-data", "exit 8"},
 	{"ETCD_ENDPOINTS=a:1 smoke-test", "p", "variables"},
@@ -184,7 +184,7 @@ func describeWay(t *testing.T, f Finder, k *facts, way choose.Way) (text string)
 	case a != nil && a.Client().IsListening(t.Context()):
 		text = "proxy " + filepath.Base(a.DataDir)
 	case a != nil:
-		text = "saved list " + a.NamedDir
+		text = "cluster file " + a.NamedDir
 	case way.Place == choose.Sources:
 		text = []string{choose.AllLevels: "all settings", choose.OnlyFlags: "flags", choose.OnlyVariables: "variables", choose.OnlyConfig: "config file"}[way.Level]
 	case way.Place == choose.EtcdConfig:

@@ -251,9 +251,9 @@ func (t *Target) namedOtherThan(ctx context.Context, addresses []string) (urls [
 		return nil, err
 	}
 	for _, source := range found.Resolution.Sources {
-		// The other sources count even if they weren't used, because the saved list only has the advertised URLs.
-		isUnusedSavedList := source.Name == discover.SourceClusterFile && source.State != discover.SourceUsed
-		if source.Name != discover.SourceDefault && !isUnusedSavedList {
+		// The other sources count even if they weren't used, because the cluster file only has the advertised URLs.
+		isUnusedClusterFile := source.Name == discover.SourceClusterFile && source.State != discover.SourceUsed
+		if source.Name != discover.SourceDefault && !isUnusedClusterFile {
 			urls = append(urls, source.URLs...)
 		}
 	}

@@ -4,7 +4,7 @@
 // facts.go gathers what package choose decides by, and try.go opens the ways that it returns. Before a change, rivals.go
 // compares the result with the other clusters that the operator may mean. Package etcdctl builds on this one.
 //
-// A target asks in one of four ways, each in its own file: the agent, the agent as a guest, the saved member list of
+// A target asks in one of four ways, each in its own file: the agent, the agent as a guest, the cluster file of
 // an agent that isn't running, and the cluster itself. Callers don't need to know which one they have.
 package lookup
 

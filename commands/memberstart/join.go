@@ -25,14 +25,14 @@ import (
 )
 
 func (m *starter) join(ctx context.Context, wasProxy bool) error {
-	m.logger.Info("reading the discovery registry", "discovery", m.discovery())
+	m.logger.Info("reading the discovery service", "discovery", m.discovery())
 	sources := m.conf.Discovery(m.tls, m.logger)
 	registry, err := sources.Service().Read(ctx)
 	switch {
 	case errors.As(err, new(*source.RegistryError)):
 		return console.Fail(console.ExitNoCluster, fmt.Errorf("%s: %w", m.discovery(), err), "check the token, or create a new one; to see each step, run: `etcdops proxy discover`")
 	case err != nil:
-		m.logger.Warn("can't read the registry; etcd will try on its own", "error", err)
+		m.logger.Warn("can't read the discovery service; etcd will try on its own", "error", err)
 	case registry.Taken(m.peerURLs()):
 		return m.fallBack(ctx, registry)
 	case !wasProxy:

@@ -17,7 +17,7 @@ import (
 func (r *Discover) terminalPage(c *console.Console, format string) console.Page {
 	p, through := r.Precedence, r.Precedence.Source
 	if p.ClusterID != r.ClusterID {
-		through = "the saved member list"
+		through = "the cluster file"
 	}
 	page := r.newPage(c, through)
 	r.addPrecedence(c, &page, format, discover.SourceUsed)
@@ -39,7 +39,7 @@ func (r *Discover) terminalPage(c *console.Console, format string) console.Page 
 
 // precedencePage returns what a pipe's tables of the search don't show.
 func (r *Discover) precedencePage(c *console.Console, format string) console.Page {
-	page := console.Page{Verdict: "\nWithout a saved member list, the proxy tries the sources in this order."}
+	page := console.Page{Verdict: "\nWithout a cluster file, the proxy tries the sources in this order."}
 	used := discover.SourceUsed
 	if r.UsedSource() == discover.SourceClusterFile { // the table of the search says "not used"
 		used = "would be used"
@@ -67,11 +67,11 @@ func (r *Discover) usedClientURLs() (urls []string) {
 	return urls
 }
 
-// addPrecedence adds the table of the sources, the line about the saved member list, and a warning if they disagree.
+// addPrecedence adds the table of the sources, the line about the cluster file, and a warning if they disagree.
 // used is the result to show for the first source that finds the cluster.
 func (r *Discover) addPrecedence(c *console.Console, page *console.Page, format, used string) {
 	p := r.Precedence
-	page.Note("Saved member list", r.savedList())
+	page.Note("Cluster file", r.clusterFile())
 	table := console.Table{Header: []string{"#", "SOURCE", "SET BY", "VALUE", "RESULT"}}
 	winner := 0
 	for _, s := range p.Sources {
@@ -113,8 +113,8 @@ func (r *Discover) hasSettings() bool {
 	})
 }
 
-// savedList says how a restart would use the saved member list.
-func (r *Discover) savedList() string {
+// clusterFile says how a restart would use the cluster file.
+func (r *Discover) clusterFile() string {
 	switch file := &r.Sources[0]; {
 	case file.State == discover.SourceNotSet:
 		return "none"
@@ -127,7 +127,7 @@ func (r *Discover) savedList() string {
 	case needsNote(file):
 		return "not used: " + file.Reason
 	}
-	return "a restart tries it first, but doesn't find the saved cluster there now"
+	return "a restart tries it first, but doesn't find its cluster now"
 }
 
 func setBy(origin discover.Origin) string {

@@ -12,7 +12,6 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/diagnosis"
 	"etcdops/commands/lookup"
-	"etcdops/discover"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"
@@ -197,9 +196,7 @@ func (r *Status) origin() string {
 	if r.member != "" {
 		text = "Member: " + r.process
 	}
-	if r.Source == discover.SourceClusterFile {
-		text += ". Cluster source: saved list"
-	} else if r.Source != "" {
+	if r.Source != "" {
 		text += ". Cluster source: " + r.Source
 	}
 	return text + ". Data: " + r.dataDir

@@ -9,6 +9,10 @@ import (
 // This file keeps a proxy from returning to the voters that a recovery has removed: see member.Removed. Unlike
 // halves.go, it doesn't need both sides to answer at the same time. decide in outdated.go says who is banned, because
 // a recovery looks like an outdated list until a witness confirms it.
+//
+// Members that have left in the ordinary way are banned too, if the proxy sees a quorum disappear at once: because it was
+// off meanwhile, or because the last member of a shrunk cluster has restarted, and has briefly returned its old list.
+// docs/reference/discovery.md lists the cases in which a ban fails.
 
 // bannedIn returns the banned members that an answer still lists.
 func (s *search) bannedIn(a Answer) member.Removed {

@@ -16,11 +16,11 @@ type Question struct {
 	Targets []Target // for AskInTurn and AskAtOnce
 	Answers []Answer // for FindWitnesses, ReadRevision and FindSource
 
-	HasList      bool // AskInTurn: one of the targets has given a good list, so the others aren't needed
-	HasSavedList bool // ReadSource: the cluster has existed before, so waiting for its bootstrap would be wrong
-	OnlyNear     bool // AskAtOnce: don't wait for machines that are off or far away
-	IsKnown      bool // the cluster's ID is known, which makes a request at a client URL cheaper
-	AsUser       bool // log in as the operator, if a client URL requires it
+	HasList        bool // AskInTurn: one of the targets has given a good list, so the others aren't needed
+	HasClusterFile bool // ReadSource: the cluster has existed before, so waiting for its bootstrap would be wrong
+	OnlyNear       bool // AskAtOnce: don't wait for machines that are off or far away
+	IsKnown        bool // the cluster's ID is known, which makes a request at a client URL cheaper
+	AsUser         bool // log in as the operator, if a client URL requires it
 }
 
 // Kind says what a Question asks for.

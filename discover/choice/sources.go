@@ -58,7 +58,7 @@ func (s *search) trySources() {
 		return
 	}
 	s.file = s.ask(Question{Kind: ReadFile}).File
-	if s.needsSavedList() { // bans hold even if the flags have changed, which is likely after a recovery
+	if s.needsClusterFile() { // bans hold even if the flags have changed, which is likely after a recovery
 		saved := s.file.List
 		s.last = member.List{ClusterID: saved.ClusterID, Members: saved.Members, Earlier: saved.Earlier, Removed: saved.Removed}
 	}
@@ -87,8 +87,8 @@ func (s *search) trySources() {
 	s.tryEtcdsFile()
 }
 
-// needsSavedList reports whether the list in the cluster file takes the place of the running proxy's.
-func (s *search) needsSavedList() bool { return !s.isFollowing() && s.known.Purpose != Accept }
+// needsClusterFile reports whether the list in the cluster file takes the place of the running proxy's.
+func (s *search) needsClusterFile() bool { return !s.isFollowing() && s.known.Purpose != Accept }
 
 // fileFitsFlags reports whether the cluster file is about the cluster that the flags mean. A proxy that was
 // reconfigured for a new cluster must not follow the old one.
@@ -118,7 +118,7 @@ func (s *search) try(source Source) Attempt {
 	began := s.facts.latest.Elapsed
 	attempt := Attempt{Source: source}
 	if source.Kind == LookedUp {
-		fact := s.ask(Question{Kind: ReadSource, Source: source.Name, HasSavedList: s.hasTriedFile()})
+		fact := s.ask(Question{Kind: ReadSource, Source: source.Name, HasClusterFile: s.hasTriedFile()})
 		attempt = Attempt{Source: fact.Source, Code: fact.SourceCode}
 	}
 
@@ -159,7 +159,7 @@ func (s *search) askSource(source Source) []member.Foreign {
 
 // adoptFile takes over what only counts if the cluster file is tried: its other halves, and its pin.
 func (s *search) adoptFile() {
-	if s.needsSavedList() {
+	if s.needsClusterFile() {
 		s.last.Others = s.file.List.Others
 		s.last.Members = s.file.members()
 	}

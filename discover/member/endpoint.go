@@ -33,8 +33,8 @@ const (
 	UnusedLearner     = "learner"
 	UnusedOwnAddress  = "own_address"
 	UnusedLoop        = "loop"
-	UnusedDuplicate   = "duplicate" // another member has the same URL
-	UnusedUnreadable  = "unreadable"
+	UnusedDuplicate   = "duplicate"   // another member has the same URL
+	UnusedUnreadable  = "unreadable"  // the URL is invalid
 	UnusedUnreachable = "unreachable" // only while fallbacks serve instead
 	UnusedOtherHalf   = "other_half"  // see Half
 	UnusedStray       = "stray"       // see List.StrayOf

@@ -61,8 +61,8 @@ const (
 	OneVoter  NoCheck = "one_voter"  // it can't lose its leader
 	Skipped   NoCheck = "skipped"    // by --skip-leader-check
 	LogsReads NoCheck = "logs_reads" // it would log an error for each check
-	Far       NoCheck = "far"
-	SlowReads NoCheck = "slow_reads"
+	Far       NoCheck = "far"        // the round trip to it takes too long
+	SlowReads NoCheck = "slow_reads" // its linearizable reads take too long
 )
 
 // FailingCall is a kind of call that has failed at one member for a proxy's clients, and works at another.

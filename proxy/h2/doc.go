@@ -17,6 +17,15 @@
 //
 // liveness.go notices connections that the network has lost, and owed.go calls that a member doesn't answer.
 //
+// # Connections and windows
+//
+// Clients share one connection per core to each member, but at most maxSpread, unless all stream slots are in use. That
+// is why etcd needs less CPU time behind the proxy. Locks, elections and snapshots share a second set, and a request that
+// could make a member close a connection gets one that only its client uses: see pool.go.
+//
+// A stream's flow-control window starts at 64 KiB. Its limit is nearWindow on a near link, and up to maxStreamWindow on a
+// far one. window.go says how a window gets larger, and backlog.go limits the data that slow clients leave in the proxy.
+//
 // # Attempts
 //
 // director.Call decides whether a request is sent again; result.go gives it the facts. A request is "sent" once any byte
@@ -37,5 +46,6 @@
 //	is incomplete when the response ends   | the response, and RST_STREAM with NO_ERROR
 //
 // If any other request was sent, the proxy itself never answers with REFUSED_STREAM, CANCEL, or a GOAWAY
-// below the stream, because grpc-go would retry the request, and clientv3's watch would stop.
+// below the stream, because grpc-go would retry the request, and clientv3's watch would stop. REFUSED_STREAM for
+// a sent read departs from RFC 9113, section 8.7, which reserves it for unprocessed requests, but a read changes nothing.
 package h2

@@ -27,7 +27,7 @@ type Place int
 const (
 	Sources          Place = iota // the sources in flags, variables or a proxy's config file
 	EtcdConfig                    // the config file, read as etcd's; sources in flags replace its URLs
-	DataDir                       // the proxy in a data directory or, if that is stopped, its saved member list
+	DataDir                       // the proxy in a data directory or, if that is stopped, its cluster file
 	Proxy                         // the only proxy on this machine
 	EtcdctlVariables              // the cluster in etcdctl's variables, with etcdctl's TLS files
 	Service                       // the stopped service, whose member knows its cluster
@@ -46,7 +46,7 @@ const (
 	OnlyFlags
 	OnlyVariables
 	OnlyConfig
-	NoSources // only a proxy's saved member list counts
+	NoSources // only a proxy's cluster file counts
 )
 
 // These errors mean that the command asks nobody. It exits with 2 for the first one, and usually with 8 for the others.
@@ -175,7 +175,7 @@ func (f Facts) proxy(place Place) []Way {
 	return []Way{f.atProxy(place)}
 }
 
-// atProxy returns the way to a proxy. If that is stopped, no source in a variable or a file replaces its saved list.
+// atProxy returns the way to a proxy. If that is stopped, no source in a variable or a file replaces its cluster file.
 func (f Facts) atProxy(place Place) Way {
 	if f.Command == Discover {
 		return Way{Place: place, Level: AllLevels}
