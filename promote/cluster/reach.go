@@ -44,7 +44,8 @@ const anyMember member.MemberID = 0
 // AwaitReached waits until the voters can connect to the learner, which listens for them on these URLs. A
 // voter's link also comes up when the learner connects, so the link has to stay up until the voter's own attempt
 // would have timed out: see remote.Metrics.Link. If the timeout ends first, the error is an *UnreachedError,
-// or a *LearnerError if the learner's disk is full.
+// or a *LearnerError if the learner's disk is full. The leader keeps sending the database to such a learner, so only a
+// timeout ends the wait.
 func (c *Cluster) AwaitReached(ctx context.Context, l *Learner, listenURLs []string, timeout time.Duration) error {
 	began, names := time.Now(), map[member.MemberID]string{anyMember: "the other members"}
 	members, _ := c.Members(ctx) // only for messages

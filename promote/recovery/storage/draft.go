@@ -43,6 +43,7 @@ type Draft struct {
 //
 // etcd's --force-new-cluster would first drop the entries that the log doesn't record as committed. Clients may have
 // been told that those were written, and the database may have them. So they are kept, as a new leader would.
+// After that flag, the next member may also lack keys, with etcd 3.4, and before 3.5.22 and 3.6.1.
 // Afterwards, d no longer has the entries, so don't call Last.
 func (d *Data) NewDraft(ctx context.Context) (*Draft, error) {
 	parent := filepath.Join(d.Snap(), tempDir)
