@@ -2,7 +2,8 @@ package admin
 
 import "time"
 
-// Latency is a histogram of the time that a member has taken to begin its responses.
+// Latency is a histogram of the time that a member has taken to begin its responses. A request that times out
+// counts with the time that it waited. Long polls and HTTP/1.1 requests with a streamed body aren't timed.
 type Latency struct {
 	Member  string   `json:"member"`
 	Kind    string   `json:"kind"` // "read" or "write"

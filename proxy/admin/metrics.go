@@ -27,6 +27,9 @@ type collector struct{ Reporter }
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector. To add a metric, add it here and to docs/reference/metrics.md.
+//
+// Counters have a series for each fixed label value from the start, except for requests_total and the latency
+// histograms. The series of a member end when it is removed.
 func (c collector) Collect(to chan<- prometheus.Metric) {
 	status, stats := c.Status(), c.Stats()
 	gauge, counter := samples{to, prometheus.GaugeValue}, samples{to, prometheus.CounterValue}
