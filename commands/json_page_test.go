@@ -2,7 +2,6 @@ package commands
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"os"
 	"regexp"
@@ -17,9 +16,9 @@ import (
 
 const jsonPageFile = "docs/reference/json.md"
 
-// pageValues has the const blocks of each set of values in docs/reference/json.md: a package, and one constant of each block.
-// The names of the sets are also in testdata/released.txt.
-var pageValues = map[string][]string{
+// valueSets has the const blocks of each set of values that docs/reference/json.md lists, or that a release has listed:
+// a package, and one constant of each block. The names of the sets are also in testdata/released.txt.
+var valueSets = map[string][]string{
 	"member status":  {"discover/member", "Healthy"},
 	"problem":        {"discover/health", "Stopped", "Split"},
 	"action":         {"discover/health", "Start", "Wait"},
@@ -54,43 +53,42 @@ var pageValues = map[string][]string{
 	"step":           {"promote", "StepAdd"},
 }
 
-// docs/reference/json.md has exactly the keys and types that the commands print.
-func TestJSONPageHasAllKeys(t *testing.T) {
-	page, documented := readJSONPage(t), surface{}
-	for _, row := range page["documents"] {
-		for _, command := range strings.Split(row[0], ", ") {
-			page.addKeys(documented, command, "", row[1])
+// docs/reference/json.md has a result for each command, and each of its keys is printed with that type. The commands
+// print further keys, which aren't meant for scripts.
+func TestJSONPageHasRealKeys(t *testing.T) {
+	shown := readJSONPage(t).keys(t)
+	for _, line := range shown.without(printedKeys(t)) {
+		t.Errorf("only in %s: %s", jsonPageFile, line)
+	}
+	lines := slices.Collect(maps.Keys(shown))
+	for command := range documents {
+		if !slices.ContainsFunc(lines, func(line string) bool { return strings.HasPrefix(line, "json "+command+" .") }) {
+			t.Errorf("add to %s: the result of %s", jsonPageFile, command)
 		}
 	}
-	compareWithPage(t, jsonPageFile, printedKeys(t), documented)
 }
 
-// The samples and the table in "Fields for runbooks" only have keys that their commands print.
+// The sample and the table in "Fields for runbooks" only have keys that the rest of the page describes.
 func TestJSONPageSamplesHaveRealKeys(t *testing.T) {
-	printed := printedKeys(t)
-	commands := []string{"proxy status", "proxy members", "proxy promote", "stderr"}
+	page := readJSONPage(t)
+	shown, fields := page.keys(t), page["fields for runbooks"]
 	samples := regexp.MustCompile("(?s)```json\n(.*?)```").FindAllStringSubmatch(readManualPage(t, jsonPageFile), -1)
-	fields := readJSONPage(t)["fields for runbooks"]
-	if len(samples) != len(commands) || len(fields) == 0 {
-		t.Fatalf("found %d samples and %d fields; want a table of fields, and samples of %q", len(samples), len(fields), commands)
+	if len(samples) != 1 || len(fields) == 0 {
+		t.Fatalf("found %d samples and %d fields; want a table of fields, and one sample of proxy members", len(samples), len(fields))
 	}
-	for i, command := range commands {
-		sample := surface{}
-		sample.addJSON(command, []byte(samples[i][1]))
-		if len(sample) == 0 {
-			t.Errorf("the sample of %s isn't valid JSON", command)
-		}
-		for line := range sample {
-			if !printed[line] {
-				t.Errorf("only in a sample: %s", line)
-			}
-		}
+	sample := surface{}
+	sample.addJSON("proxy members", []byte(samples[0][1]))
+	if len(sample) == 0 {
+		t.Error("the sample isn't valid JSON")
+	}
+	for _, line := range sample.without(shown) {
+		t.Errorf("only in the sample: %s", line)
 	}
 	for _, row := range fields {
 		for command := range strings.SplitSeq(row[1], ", ") {
 			for _, key := range inBackticks(row[0]) {
-				if line := "json " + command + " ." + key; !printed[line+" string"] && !printed[line+" boolean"] {
-					t.Errorf("%s prints no string or boolean %s", command, key)
+				if line := "json " + command + " ." + key; !shown[line+" string"] && !shown[line+" boolean"] {
+					t.Errorf("%s has no string or boolean %s", command, key)
 				}
 			}
 		}
@@ -117,41 +115,29 @@ func printedKeys(t *testing.T) surface {
 	return printed
 }
 
-// docs/reference/json.md has exactly the values of the constants.
+// Each set of values in docs/reference/json.md has exactly the values of its constants.
 func TestJSONPageHasAllValues(t *testing.T) {
-	page, declared, documented := readJSONPage(t), surface{}, surface{}
-	declared.addPageValues(parseProduct(t))
-	for set := range pageValues {
-		for _, row := range page[set] {
-			for _, value := range inBackticks(row[0]) {
-				documented.add("value of %s = %s", set, value)
-			}
+	page, code, declared := readJSONPage(t), parseProduct(t), surface{}
+	for set := range valueSets {
+		if page[set] != nil {
+			declared.addValues(code, set)
 		}
 	}
-	compareWithPage(t, jsonPageFile, declared, documented)
-}
-
-// addPageValues adds the values that the code declares for each set in pageValues.
-func (s surface) addPageValues(code source) {
-	for set, blocks := range pageValues {
-		for _, constant := range blocks[1:] {
-			for _, value := range code.in(blocks[0]).constBlock(constant) {
-				s.add("value of %s = %s", set, value)
-			}
-		}
+	shown := page.values()
+	for _, line := range declared.without(shown) {
+		t.Errorf("add to %s: %s", jsonPageFile, line)
+	}
+	for _, line := range shown.without(declared) {
+		t.Errorf("only in %s: %s", jsonPageFile, line)
 	}
 }
 
-func compareWithPage(t *testing.T, file string, code, page surface) {
-	t.Helper()
-	for _, line := range slices.Sorted(maps.Keys(code)) {
-		if !page[line] {
-			t.Errorf("add to %s: %s", file, line)
-		}
-	}
-	for _, line := range slices.Sorted(maps.Keys(page)) {
-		if !code[line] {
-			t.Errorf("only in %s: %s", file, line)
+// addValues adds the values that the code declares for a set in valueSets.
+func (s surface) addValues(code source, set string) {
+	blocks := valueSets[set]
+	for _, constant := range blocks[1:] {
+		for _, value := range code.in(blocks[0]).constBlock(constant) {
+			s.add("value of %s = %s", set, value)
 		}
 	}
 }
@@ -182,7 +168,7 @@ func parseTables(text string) jsonPage {
 		switch {
 		case strings.HasPrefix(line, "#"):
 			heading = strings.ToLower(strings.TrimLeft(line, "# "))
-		case heading == "other values" && len(cells) == 2:
+		case heading == "other values" && len(cells) == 2 && strings.HasPrefix(cells[1], "`"):
 			page[strings.ToLower(cells[0])] = [][]string{cells[1:]}
 		case strings.HasPrefix(line, "| `"), heading == "documents" && strings.Contains(line, "](#"):
 			page[heading] = append(page[heading], cells)
@@ -191,22 +177,62 @@ func parseTables(text string) jsonPage {
 	return page
 }
 
-// addKeys adds the keys of a value, in the form of surface.addJSON. kind is an entry in the column Type.
-func (page jsonPage) addKeys(s surface, command, path, kind string) {
-	link := typeLink.FindStringSubmatch(kind)
-	if link == nil || pageValues[strings.ToLower(link[1])] != nil {
-		if link != nil || kind == "ID" || kind == "time" {
-			kind = "string"
+// keys returns the keys and types that the page shows, in the form of surface.addJSON. It fails the test if a table
+// belongs to no document, because nothing would check that table.
+func (page jsonPage) keys(t *testing.T) surface {
+	t.Helper()
+	shown, unused := surface{}, maps.Clone(page)
+	delete(unused, "documents")
+	delete(unused, "fields for runbooks")
+
+	var add func(command, path, kind string) // kind is an entry in the column Type
+	add = func(command, path, kind string) {
+		link := typeLink.FindStringSubmatch(kind)
+		if link == nil {
+			if kind == "ID" || kind == "time" {
+				kind = "string"
+			}
+			shown.add("json %s %s %s", command, path, kind)
+			return
 		}
-		s.add("json %s %s %s", command, path, kind)
-		return
-	}
-	for _, row := range page[link[1]] {
-		kinds := strings.Split(row[1], ", ") // one for all keys, or one for each
-		for i, key := range inBackticks(row[0]) {
-			page.addKeys(s, command, strings.TrimSuffix(fmt.Sprint(path, ".", key), ".*"), kinds[min(i, len(kinds)-1)])
+		name := strings.ToLower(link[1])
+		delete(unused, name)
+		switch {
+		case page[name] == nil:
+			t.Errorf("%s doesn't describe the type %q", jsonPageFile, name)
+		case valueSets[name] != nil:
+			add(command, path, "string")
+		default:
+			for _, row := range page[name] {
+				kinds := strings.Split(row[1], ", ") // one for all keys, or one for each
+				for i, key := range inBackticks(row[0]) {
+					add(command, strings.TrimSuffix(path+"."+key, ".*"), kinds[min(i, len(kinds)-1)])
+				}
+			}
 		}
 	}
+	for _, row := range page["documents"] {
+		for command := range strings.SplitSeq(row[0], ", ") {
+			add(command, "", row[1])
+		}
+	}
+	for name := range unused {
+		t.Errorf("no key in %s has the type %q", jsonPageFile, name)
+	}
+	return shown
+}
+
+// values returns the values that the page shows, in the form of surface.addValues.
+func (page jsonPage) values() surface {
+	shown := surface{}
+	for set := range valueSets {
+		for _, row := range page[set] {
+			for _, value := range inBackticks(row[0]) {
+				shown.add("value of %s = %s", set, value)
+			}
+		}
+	}
+	return shown
 }
 
 func inBackticks(cell string) (words []string) {

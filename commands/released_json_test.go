@@ -2,7 +2,7 @@ package commands
 
 import (
 	"encoding/json"
-	"errors"
+	"maps"
 	"reflect"
 	"strings"
 	"testing"
@@ -10,7 +10,6 @@ import (
 
 	"etcdops/commands/backup"
 	"etcdops/commands/clients"
-	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/defrag"
 	"etcdops/commands/memberrecover"
@@ -48,18 +47,7 @@ func (s surface) addDocuments(t *testing.T) {
 			t.Fatalf("%q prints JSON: add its type to documents", command)
 		}
 	}
-	for command, document := range documents {
-		env, stdout, _ := testEnv()
-		if err := env.PrintJSON(filled(document).Addr().Interface()); err != nil {
-			t.Fatal(err)
-		}
-		s.addJSON(command, stdout.Bytes())
-	}
-	env, _, stderr := testEnv()
-	env.HoldNotes()
-	env.Notef("a note")
-	env.Report(programName, errors.New("failed"), console.FormatJSON)
-	s.addJSON("stderr", stderr.Bytes())
+	maps.Copy(s, printedKeys(t))
 }
 
 // filled returns a value without empty fields, so that the JSON encoder omits none.

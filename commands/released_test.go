@@ -23,17 +23,17 @@ import (
 const releasedFile = "../testdata/released.txt"
 
 // unshown matches the lines for what the manual and the help don't show. That may change, so it is never recorded.
+// The commands' JSON needs no patterns, because toRecord reads its page.
 var unshown = regexp.MustCompile(strings.Join([]string{
 	`^command etcdops __`,
 	`^flag etcdops --version$`,
 	`^flag .* (-w|--write-out)[ =]`,
-	`^json .*\.refusals\[\]\.proposal\.`,
 	`^variable (FDSTORE|JOURNAL_STREAM|LISTEN_FDNAMES|NOTIFY_SOCKET|NO_COLOR)$`,
 }, "|"))
 
 var releasing = flag.Bool("release", false, "add the current surface to testdata/released.txt")
 
-// TestReleased checks that etcdops still has everything that the last release's manual shows, because scripts, units,
+// TestReleased checks that etcdops still has everything that the releases' manuals have shown, because scripts, units,
 // config files and dashboards rely on it.
 func TestReleased(t *testing.T) {
 	text, err := os.ReadFile(releasedFile)
@@ -47,23 +47,74 @@ func TestReleased(t *testing.T) {
 	s.addSettings(t, root, code)
 	s.addDocuments(t)
 	s.addFixedValues(code)
-	s.addPageValues(code)
+	for set := range valueSets {
+		s.addValues(code, set)
+	}
 	s.addProxy(t, code)
 	maps.DeleteFunc(s, func(line string, _ bool) bool { return unshown.MatchString(line) })
 
+	released := surface{}
 	for line := range strings.Lines(string(text)) {
-		if line = strings.TrimSpace(line); line != "" && !s[line] {
-			t.Errorf("released, but missing now: %s", line)
+		if line = strings.TrimSpace(line); line != "" {
+			released[line] = true
 		}
+	}
+	for _, line := range released.without(s) {
+		t.Errorf("released, but missing now: %s", line)
 	}
 	if t.Failed() {
 		t.Fatal(`programs that follow the manual would break: see "What was released" in docs/contributing/release.md`)
 	}
-	if *releasing { // nothing is missing, so this removes no line
-		lines := slices.Sorted(maps.Keys(s))
+	if *releasing {
+		lines := toRecord(t, released, s)
 		if err := os.WriteFile(releasedFile, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+// toRecord returns the lines of testdata/released.txt after a release: all released lines, and the current ones. Of
+// the commands' JSON keys and values, it only adds those that docs/reference/json.md shows.
+func toRecord(t *testing.T, released, current surface) []string {
+	t.Helper()
+	page, record := readJSONPage(t), maps.Clone(released)
+	keys, values := page.keys(t), page.values()
+	for line := range current {
+		isKey := strings.HasPrefix(line, "json ") && !strings.HasPrefix(line, "json GET ") // other pages show the routes
+		isValue := strings.HasPrefix(line, "value of ")
+		if keys[line] || values[line] || !isKey && !isValue {
+			record[line] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(record))
+}
+
+func TestReleaseRecordsOnlyShownJSON(t *testing.T) {
+	released, current := surface{}, surface{}
+	var want []string
+	for _, test := range []struct {
+		line                   string
+		isReleased, isRecorded bool
+	}{
+		{"command etcdops backup", false, true},
+		{"json GET /health .health string", false, true},
+		{"json proxy members .depth string", false, false},
+		{"json proxy members .via string", true, true},
+		{"json proxy members .writes boolean", false, true},
+		{"value of depth = glance", true, true},
+		{"value of depth = look", false, false},
+		{"value of state = good", false, true},
+	} {
+		current[test.line] = true
+		if test.isReleased {
+			released[test.line] = true
+		}
+		if test.isRecorded {
+			want = append(want, test.line)
+		}
+	}
+	if got := toRecord(t, released, current); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -71,6 +122,11 @@ func TestReleased(t *testing.T) {
 type surface map[string]bool
 
 func (s surface) add(format string, args ...any) { s[fmt.Sprintf(format, args...)] = true }
+
+// without returns the lines that other doesn't have, sorted.
+func (s surface) without(other surface) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(s)), func(line string) bool { return other[line] })
+}
 
 // addCommand adds a command with its flags and subcommands, including the hidden ones.
 func (s surface) addCommand(name string, command *cli.Command) {
