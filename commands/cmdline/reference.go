@@ -17,10 +17,14 @@ import (
 func Reference(program *cli.Command) string {
 	var index [][2]string
 	var details []string
-	explained := map[[2]string]string{}
+	explained, noted := map[[2]string]string{}, map[string]bool{}
 	for _, leaf := range leaves(program, "") {
 		index = append(index, [2]string{commandLink(leaf.name), leaf.Usage})
 		d := describeAll(program, leaf.name)
+		if noted[d.note] {
+			d.note = ""
+		}
+		noted[d.note] = true
 		d.omitRepeatedFlags(leaf.name, explained)
 		details = append(details, "## "+leaf.name, d.markdown())
 	}
@@ -54,7 +58,7 @@ func exitCodesSection() string {
 const maxNamedFlags = 8
 
 // omitRepeatedFlags replaces the rows that the page already has with their names. explained has the command that
-// first had each row.
+// first had each row. The usual flags become the first rows of the table "Flags".
 func (d *description) omitRepeatedFlags(command string, explained map[[2]string]string) {
 	var own []section
 	repeated := map[string][]string{}
@@ -62,7 +66,7 @@ func (d *description) omitRepeatedFlags(command string, explained map[[2]string]
 		for _, row := range s.rows {
 			switch first, name := explained[row], strings.TrimSuffix(strings.Fields(row[0])[0], ","); {
 			case first == "":
-				own, explained[row] = addRow(own, s.title, row[0], row[1]), command
+				own, explained[row] = addRow(own, strings.Replace(s.title, "Usual flags", "Flags", 1), row[0], row[1]), command
 			case name != flagspec.Dashed(colorFlag):
 				repeated[first] = append(repeated[first], "`"+name+"`")
 			}
@@ -72,19 +76,44 @@ func (d *description) omitRepeatedFlags(command string, explained map[[2]string]
 	for _, first := range slices.Sorted(maps.Keys(repeated)) {
 		names := repeated[first]
 		if len(names) > maxNamedFlags {
-			names = append(names[:maxNamedFlags], "and others that `--help-all` lists")
+			names = append(names[:maxNamedFlags], "and others in `--help-all`")
 		}
-		lines = append(lines, "More flags, which are explained under "+commandLink(first)+": "+strings.Join(names, ", ")+".")
+		lines = append(lines, strings.Join(names, ", ")+" ("+commandLink(first)+")")
 	}
-	d.sections, d.note = own, paragraphs(strings.Join(lines, "\n"), d.note)
+	if len(lines) > 0 {
+		d.note = paragraphs("More flags: "+strings.Join(lines, ";\n")+".", d.note)
+	}
+	d.sections = own
 }
 
 func commandLink(name string) string {
 	return fmt.Sprintf("[%s](#%s)", name, strings.ReplaceAll(name, " ", "-"))
 }
 
+// maxExamples is how many of a command's examples the page has. The help has all of them.
+const maxExamples = 2
+
+// usage returns the synopsis and the first examples. It leaves out a synopsis that only repeats the command's name.
+func (d description) usage() string {
+	var lines []string
+	if !strings.HasSuffix(d.synopsis, " [flags]") {
+		lines = append(lines, d.synopsis, "")
+	}
+	examples := 0
+	for line := range strings.SplitSeq(d.examples, "\n") {
+		lines = append(lines, strings.TrimPrefix(line, "  "))
+		if !strings.HasSuffix(line, `\`) {
+			examples++
+		}
+		if examples == maxExamples {
+			break
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
 func (d description) markdown() string {
-	parts := []string{"```text\n" + paragraphs(d.synopsis, d.examples) + "\n```", console.Wrap(markdownEscapes.Replace(d.text()), 110)}
+	parts := []string{"```text\n" + d.usage() + "\n```", console.Wrap(markdownEscapes.Replace(d.text()), 110)}
 	for _, s := range d.sections {
 		var rows [][2]string
 		for _, row := range s.rows {
