@@ -241,6 +241,18 @@ func TestTwoStockEtcds(t *testing.T) {
 		{line: "ETCDCTL_ENDPOINTS=$THERE" + defrag},
 		{line: "ETCDCTL_ENDPOINTS=$P" + defrag},
 	})
+
+	// The other etcd's peer URL only leads to the advertised address, at which this machine's etcd answers.
+	const byPeerURL = "ETCD_INITIAL_CLUSTER=http://$THERE_PEER "
+	refusal := []string{"can't tell the etcd behind http://$THERE_PEER"}
+	s.check([]typed{
+		{line: byPeerURL + "etcdops backup there.db", code: 2, stderr: refusal},
+		{line: byPeerURL + "etcdops etcdctl del k", code: 2, stderr: refusal},
+		{line: byPeerURL + "etcdops defrag --allow-downtime --dry-run", code: 2, stderr: refusal},
+		{line: "etcdops backup there.db --endpoints $THERE", stdout: []string{"from there"}},
+		{line: "etcdops backup there.db", stdout: []string{"from there"}},
+		{line: "etcdops backup here.db --endpoints $HERE", stdout: []string{"from here"}},
+	})
 }
 
 func TestEtcdctlsLogin(t *testing.T) {

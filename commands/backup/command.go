@@ -43,6 +43,9 @@ func Run(ctx context.Context, c *console.Console, target *lookup.Target, to *Des
 	if err != nil {
 		return err
 	}
+	if err := target.CheckStock(ctx, answer.Evidence.Members); err != nil {
+		return err
+	}
 	from, err := chooseSource(answer.Evidence, answer.ByPreference(answer.Here(ctx)), target.NamedMember(ctx, answer))
 	if err != nil {
 		return err

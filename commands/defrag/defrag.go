@@ -94,7 +94,7 @@ func (r *run) plan(ctx context.Context) error {
 	if isRetryable(err) && r.cluster != nil && len(plan.MayBeBlocked(r.cluster.Verdict)) > 0 {
 		err = r.awaitOtherRun(ctx)
 	}
-	if err == nil && r.Compact {
+	if err == nil {
 		err = r.target.CheckStock(ctx, r.cluster.Members)
 	}
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 // All etcds with the default peer URL have the same IDs, and advertise localhost. If the operator has named one
-// elsewhere, the history of this machine's must not be deleted in its place.
-func TestCompactRefusesAnotherStockEtcd(t *testing.T) {
+// elsewhere, this machine's must not be changed in its place.
+func TestRefusesAnotherStockEtcd(t *testing.T) {
 	const here, elsewhere, localProxy = "http://127.0.0.1:2379", "http://192.0.2.1:2379", "http://127.0.0.1:4001"
 	members := rowsOf("fine")
 	members[0].PeerURLs, members[0].ClientURLs, members[0].AnsweredAt = []string{"http://localhost:2380"}, []string{here}, here

@@ -20,6 +20,11 @@ func (cmd *command) connection(ctx context.Context) (Connection, error) {
 	}
 	conn := Connection{TLS: answer.TLSForOthers()}
 
+	if !cmd.line.OnlyReads() {
+		if err := cmd.target.CheckStock(ctx, answer.Evidence.Members); err != nil {
+			return conn, err
+		}
+	}
 	if cmd.line.SavesSnapshot() {
 		if err := cmd.checkBackup(ctx, answer); err != nil {
 			return conn, err
