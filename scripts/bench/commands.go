@@ -138,7 +138,7 @@ func (s *site) timeCall(ctx context.Context, caller caller, c call) (time.Durati
 	return took, nil
 }
 
-// commandTable returns the table of docs/reference/benchmarks.md. With -against, each cell ends with the older time.
+// commandTable returns a table with a column for each situation. With -against, each cell ends with the older time.
 func commandTable(r *result, situations []situation) string {
 	header := []string{"Command", "etcdctl's"}
 	for _, s := range situations {
