@@ -39,6 +39,7 @@ var readOnlyFiles = map[string]string{
 	"UTF-16":                      utf16LE("cors: http://a\n---\nproxy: readonly\n"),
 	"joined files with marks":     "\ufeffcors: http://a\r\n\ufeffproxy: readonly\r\n",
 	"a comment in Latin-1":        "# K\xf6ln\ncors: http://a\nproxy: readonly # \xfc\n",
+	"tabs without a key":          "cors: http://a\n\t\n  \t# comment\r\n\t\r\nproxy: readonly\n\t",
 	"JSON with tabs":              "{\n\t\"cors\": [\"http://a\"],\n\t\"proxy\": \"readonly\"\n}\n",
 }
 

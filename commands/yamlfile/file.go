@@ -51,8 +51,13 @@ func Parse(path string, content []byte) *File {
 	return f
 }
 
-// ForParser returns a file's text for the library, which refuses invalid UTF-8 even in a comment.
-func ForParser(file userfile.File) string { return strings.ToValidUTF8(file.Text, "\ufffd") }
+// idleTabs matches the tabs in an empty line or before a comment, which editors leave behind.
+var idleTabs = regexp.MustCompile(`(?m)^( *)\t[ \t]*(#|$)`)
+
+// ForParser returns a file's text for the library, which refuses invalid UTF-8 and tabs even where they mean nothing.
+func ForParser(file userfile.File) string {
+	return idleTabs.ReplaceAllString(strings.ToValidUTF8(file.Text, "\ufffd"), "$1$2")
+}
 
 func (f *File) readDocuments() error {
 	documents, syntaxErr := decode(ForParser(f.File))

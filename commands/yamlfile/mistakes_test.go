@@ -11,7 +11,7 @@ func TestErrorsNameTheirLine(t *testing.T) {
 	for _, text := range []string{
 		">a: b: c\nd: e",
 		"a:\n  b: c\n>\td: e\nf: g",
-		"a: b\n>\t# comment\nc: d",
+		"a: b\n\t# comment\n\t\n>\tc: d",
 		"a:\n  b: c\n  d: e\n> f: g\nh: i",
 		"a: b\n>   c: d\ne: f",
 		"a:\n  - b\n  - c\n>  d: e\nf: g",
