@@ -104,7 +104,7 @@ keeps_access() (
 
 say_step() {
 	cat <<-MESSAGE
-		etcdops: the new version may refuse this machine's clients. For the reason, run: sudo cat $report
+		etcdops: the new version may not start, or may refuse this machine's clients. First run: sudo cat $report
 		  If the cluster requires certificates and a client URL here checks none, the next restart or boot needs
 		  one of these: client certificates, a unix socket, or ETCD_OPEN_TO=local in /etc/default/etcdops, which
 		  lets all local users in (for other machines too: anyone). See /usr/share/doc/etcdops/docs/upgrading.md.
