@@ -104,20 +104,24 @@ keeps_access() (
 
 say_step() {
 	cat <<-MESSAGE
-		etcdops: the new version may not start, or may refuse this machine's clients. First run: sudo cat $report
-		  If the cluster requires certificates and a client URL here checks none, the next restart or boot needs
-		  one of these: client certificates, a unix socket, or ETCD_OPEN_TO=local in /etc/default/etcdops, which
-		  lets all local users in (for other machines too: anyone). See /usr/share/doc/etcdops/docs/upgrading.md.
+		etcdops: the new version may not start, or may refuse this machine's clients.
+		  For the reason, run: sudo cat $report
+		  If the cluster requires certificates, and a client URL here checks none,
+		  the next restart or boot needs one of these:
+		  client certificates, a unix socket, or ETCD_OPEN_TO=local in
+		  /etc/default/etcdops, which lets all local users in (for other machines too:
+		  anyone). See /usr/share/doc/etcdops/docs/upgrading.md.
 	MESSAGE
 }
 
 if runs_member; then
-	echo "etcdops: the member on this machine uses the new version after: systemctl restart etcdops"
 	# Only a member that was promoted from a proxy can lose a URL.
 	if proxy_flags >/dev/null && ! keeps_access; then say_step; fi
+	echo "etcdops: the member on this machine uses the new version after:"
+	echo "  systemctl restart etcdops"
 elif keeps_access; then
 	systemctl --no-block try-restart etcdops || true # a proxy first completes its open requests
 else
-	echo "etcdops: the proxy was not restarted, so the old version keeps running until: systemctl restart etcdops"
 	say_step
+	echo "etcdops: the old version keeps running until: systemctl restart etcdops"
 fi
