@@ -37,6 +37,11 @@ func (s *shell) writeConfig(name, client, peer string, more ...string) {
 
 // addMember adds a member to the cluster at $CLIENT.
 func (s *shell) addMember(peer string, isLearner bool) {
+	// A new cluster serves before it has stored its version. If a voter takes the quorum away first, no member can join.
+	wait.Until(s.t, "the cluster has a version", func() bool {
+		return strings.Contains(s.run("etcdops members -o json --endpoints $CLIENT").stdout, `"cluster_version"`)
+	})
+
 	c, err := clientv3.NewFromURL(s.expand("$CLIENT"))
 	s.must(err)
 	defer c.Close()
