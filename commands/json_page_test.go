@@ -16,14 +16,13 @@ import (
 
 const jsonPageFile = "docs/reference/json.md"
 
-// valueSets has the const blocks of each set of values that docs/reference/json.md lists, or that a release has listed:
+// valueSets has the const blocks of each set of values that docs/reference/json.md lists:
 // a package, and one constant of each block. The names of the sets are also in testdata/released.txt.
 var valueSets = map[string][]string{
 	"member status":  {"discover/member", "Healthy"},
 	"problem":        {"discover/health", "Stopped", "Split"},
 	"action":         {"discover/health", "Start", "Wait"},
 	"reason":         {"commands/console", "ReasonFailed"},
-	"origin":         {"discover", "SetByFlag"},
 	"phase":          {"promote", "PhaseProxy"},
 	"state":          {"discover/health", "Good"},
 	"result":         {"commands/promotion", "StatePlanned"},
@@ -31,26 +30,13 @@ var valueSets = map[string][]string{
 	"obstacle":       {"promote/recovery", "EtcdRuns"},
 	"gap":            {"discover/health", "NotAsked"},
 	"role":           {"discover/health", "RoleVoter"},
-	"link":           {"discover/health", "LinkUp", "LinkSilent"},
-	"depth":          {"discover/health", "DepthStatus"},
-	"failure":        {"discover/member", "NoAPI"},
 	"finding":        {"discover/health", "SlowDisk"},
-	"speed":          {"discover/health", "LatencyOK"},
-	"unused":         {"discover/member", "UnusedLearner"},
-	"preference":     {"discover/member", "JustBack"},
 	"no check":       {"discover/member", "OneVoter"},
-	"hold":           {"proxy/stats", "LeaderStopped"},
 	"source":         {"discover", "SourceDiscovery"},
 	"source state":   {"discover", "SourceUsed"},
-	"peer state":     {"discover", "PeerAnswered"},
-	"dns state":      {"discover/source", "DNSFound"},
-	"record state":   {"discover/source", "RecordUsed"},
 	"defrag state":   {"commands/defrag", "StatePlanned"},
-	"defrag risk":    {"commands/defrag", "RiskHistory"},
 	"defrag outcome": {"commands/defrag", "Pending"},
 	"test step":      {"commands/smoke", "Connect"},
-	"outcome":        {"commands/smoke", "Skipped"},
-	"step":           {"promote", "StepAdd"},
 }
 
 // docs/reference/json.md has a result for each command, and each of its keys is printed with that type. The commands
@@ -119,9 +105,7 @@ func printedKeys(t *testing.T) surface {
 func TestJSONPageHasAllValues(t *testing.T) {
 	page, code, declared := readJSONPage(t), parseProduct(t), surface{}
 	for set := range valueSets {
-		if page[set] != nil {
-			declared.addValues(code, set)
-		}
+		declared.addValues(code, set)
 	}
 	shown := page.values()
 	for _, line := range declared.without(shown) {

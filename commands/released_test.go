@@ -28,18 +28,14 @@ var unshown = regexp.MustCompile(strings.Join([]string{
 	`^command etcdops __`,
 	`^flag etcdops --version$`,
 	`^flag .* (-w|--write-out)[ =]`,
-	`^variable (FDSTORE|JOURNAL_STREAM|LISTEN_FDNAMES|NOTIFY_SOCKET|NO_COLOR)$`,
+	`^variable (FDSTORE|JOURNAL_STREAM|LISTEN_FDNAMES|NOTIFY_SOCKET|NO_COLOR|TERM)$`,
 }, "|"))
 
-var releasing = flag.Bool("release", false, "add the current surface to testdata/released.txt")
+var releasing = flag.Bool("release", false, "replace testdata/released.txt with the current surface")
 
-// TestReleased checks that etcdops still has everything that the releases' manuals have shown, because scripts, units,
+// TestReleased checks that etcdops still has everything that the last release's manual shows, because scripts, units,
 // config files and dashboards rely on it.
 func TestReleased(t *testing.T) {
-	text, err := os.ReadFile(releasedFile)
-	if err != nil {
-		t.Fatal(err)
-	}
 	env, _, _ := testEnv()
 	root, code, s := program(newApp(env)), parseProduct(t), surface{}
 	s.addCommand(root.Name, root)
@@ -53,6 +49,10 @@ func TestReleased(t *testing.T) {
 	s.addProxy(t, code)
 	maps.DeleteFunc(s, func(line string, _ bool) bool { return unshown.MatchString(line) })
 
+	text, err := os.ReadFile(releasedFile)
+	if err != nil {
+		t.Fatal(err)
+	}
 	released := surface{}
 	for line := range strings.Lines(string(text)) {
 		if line = strings.TrimSpace(line); line != "" {
@@ -66,18 +66,18 @@ func TestReleased(t *testing.T) {
 		t.Fatal(`programs that follow the manual would break: see "What was released" in docs/contributing/release.md`)
 	}
 	if *releasing {
-		lines := toRecord(t, released, s)
+		lines := toRecord(t, s)
 		if err := os.WriteFile(releasedFile, []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
 }
 
-// toRecord returns the lines of testdata/released.txt after a release: all released lines, and the current ones. Of
-// the commands' JSON keys and values, it only adds those that docs/reference/json.md shows.
-func toRecord(t *testing.T, released, current surface) []string {
+// toRecord returns the lines of testdata/released.txt after a release. Of the commands' JSON keys and values, these are
+// only the ones that docs/reference/json.md shows.
+func toRecord(t *testing.T, current surface) []string {
 	t.Helper()
-	page, record := readJSONPage(t), maps.Clone(released)
+	page, record := readJSONPage(t), surface{}
 	keys, values := page.keys(t), page.values()
 	for line := range current {
 		isKey := strings.HasPrefix(line, "json ") && !strings.HasPrefix(line, "json GET ") // other pages show the routes
@@ -90,31 +90,13 @@ func toRecord(t *testing.T, released, current surface) []string {
 }
 
 func TestReleaseRecordsOnlyShownJSON(t *testing.T) {
-	released, current := surface{}, surface{}
-	var want []string
-	for _, test := range []struct {
-		line                   string
-		isReleased, isRecorded bool
-	}{
-		{"command etcdops backup", false, true},
-		{"json GET /health .health string", false, true},
-		{"json proxy members .depth string", false, false},
-		{"json proxy members .via string", true, true},
-		{"json proxy members .writes boolean", false, true},
-		{"value of depth = glance", true, true},
-		{"value of depth = look", false, false},
-		{"value of state = good", false, true},
-	} {
-		current[test.line] = true
-		if test.isReleased {
-			released[test.line] = true
-		}
-		if test.isRecorded {
-			want = append(want, test.line)
-		}
+	shown := []string{"command etcdops backup", "json GET /health .health string", "json proxy members .writes boolean", "value of state = good"}
+	current := surface{"json proxy members .depth string": true, "value of depth = look": true}
+	for _, line := range shown {
+		current[line] = true
 	}
-	if got := toRecord(t, released, current); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+	if got := toRecord(t, current); !slices.Equal(got, shown) {
+		t.Errorf("got %q, want %q", got, shown)
 	}
 }
 

@@ -223,14 +223,22 @@ func FuzzDecodeClusterFile(f *testing.F) {
 	})
 }
 
-// The cluster file of 1.3.0 opens whole: it is written again as it was.
-func TestReleasedClusterFile(t *testing.T) {
-	const dataDir = "../testdata/data-dirs/598bb7ab"
-	file, err := readClusterFile(clusterFilePath(dataDir))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if again, _ := json.Marshal(file); string(again) != readFile(t, dataDir) {
-		t.Errorf("got %s", again)
+// The cluster files of 1.3.0 and 2.0.0 open whole: they are written again as they were.
+func TestReleasedClusterFiles(t *testing.T) {
+	for name, want := range map[string]choice.Pin{
+		"598bb7ab":        {Basis: choice.Unrecorded},
+		"3b823699":        {Basis: choice.Found},
+		"3b823699-stray":  {Basis: choice.Found, StrayOf: 0x05eafe03f8e070e3},
+		"3b823699-chosen": {Basis: choice.Chosen},
+	} {
+		dataDir := "../testdata/data-dirs/" + name
+		file, err := readClusterFile(clusterFilePath(dataDir))
+		if err != nil {
+			t.Fatal(err)
+		}
+		again, _ := json.Marshal(file)
+		if string(again) != readFile(t, dataDir) || file.Basis != want.Basis || file.StrayOf != want.StrayOf {
+			t.Errorf("%s: got %s", name, again)
+		}
 	}
 }

@@ -70,6 +70,9 @@ func TestReleasedJournals(t *testing.T) {
 		"056e7863-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 		"0f07a4c5-failed/etcdops/promotion.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 
+		"3b823699-name.journal":     "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
+		"3b823699-operator.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
+
 		promotedOpen:                    "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 		"da7055b9-certificates.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 
@@ -155,6 +158,16 @@ func TestReleasedOthersRequireCertificates(t *testing.T) {
 	dir, _ := cutJournal(t, "da7055b9-certificates.journal", 10)
 	if plan := openDir(t, dir).State().Plan; plan.OthersRequireCertificates == nil || !*plan.OthersRequireCertificates {
 		t.Errorf("got %+v", plan)
+	}
+}
+
+// Both members have a name in their peer URL. For the second, the operator has asked for all addresses.
+func TestReleasedListenPeerURLsFrom(t *testing.T) {
+	for name, want := range map[string]string{"3b823699-name.journal": fromName, "3b823699-operator.journal": fromOperator} {
+		dir, _ := cutJournal(t, name, 10)
+		if got := openDir(t, dir).journal.stored.ListenPeerURLsFrom; got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
 	}
 }
 
