@@ -217,6 +217,22 @@ func TestBridgedRequestWithoutEnd(t *testing.T) {
 	})
 }
 
+// A content type that mentions gRPC spares a request none of the rules for HTTP.
+func TestBridgeGetsWhatOnlyLooksLikeGRPC(t *testing.T) {
+	member := echoMember(t, new(atomic.Int64))
+	c := speakHTTP2(startFor(t, member, nil).dial(t))
+	readOnly := speakHTTP2(startFor(t, member, func(s *Server) { s.ReadOnly = true }).dial(t))
+	const ofPage = "text/plain; x=application/grpc"
+	for _, contentType := range []string{ofPage, "application/grpc"} {
+		c.gets(c.post("/v3/kv/put", "{}", "content-type", contentType, "origin", "https://site.example"), "[:status 403]", "<end>")
+		c.gets(c.post("/v3/%zz", "{}", "content-type", contentType), "[:status 400]", "<end>")
+		c.gets(c.open("GET", "/v2/config/local/proxy", true, "content-type", contentType), `{"endpoints":["http://`, "<end>")
+		readOnly.gets(readOnly.post("/v3/kv/put", "{}", "content-type", contentType), "[:status 501]", "<end>")
+	}
+	readOnly.gets(readOnly.post("/v3/kv/range", "{}", "content-type", ofPage), "[:status 200]", "host=x", "X-Forwarded-For:[127.0.0.1]", "<end>")
+	c.gets(c.post(etcdserverpb.KV_Put_FullMethodName, "", "content-type", ofPage, "origin", "https://site.example"), "[:status 403]", "<end>")
+}
+
 func TestBridgeIsReadOnly(t *testing.T) {
 	var complete atomic.Int64
 	c := speakHTTP2(startFor(t, echoMember(t, &complete), func(s *Server) { s.ReadOnly = true }).dial(t))

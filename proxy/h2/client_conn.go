@@ -196,7 +196,7 @@ func (cc *clientConn) onHeaders(id uint32, fields []hpack.HeaderField, end, tooL
 	if !tooLarge && (!ok || (end && h.length > 0)) {
 		return cc.resetStream(id, http2.ErrCodeProtocol)
 	}
-	bridged := !h.grpc() && h.path != TestPath
+	bridged := !h.isGRPC && h.path != TestPath
 
 	cc.mu.Lock()
 	if cc.closed { // evicted a moment ago
@@ -276,7 +276,7 @@ func (cc *clientConn) request(fields []hpack.HeaderField) (h *requestHead, timeo
 	if h, ok = parseRequest(fields, cc.r.via); ok && short {
 		cc.last = h
 	}
-	if ok && h.hasToken() && h.grpc() {
+	if ok && h.hasToken() && h.isGRPC {
 		cc.session.UseToken(h.token, time.Now())
 	}
 	return h, valueOf(fields, timeoutField), ok

@@ -2,6 +2,7 @@ package h2
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,7 +25,7 @@ type requestHead struct {
 	ours                            int // how many of the fields are the proxy's own
 	call                            policy.Call
 	method, scheme, path, authority string
-	contentType                     string
+	isGRPC                          bool // otherwise, the HTTP/1.1 relay serves the request: see Bridge
 	via                             []string
 	token                           director.Token // 0 if there is none
 	check                           bool           // the request is another proxy's check of its endpoint
@@ -48,13 +49,6 @@ func (h *requestHead) repeatedBy(fields []hpack.HeaderField) (timeout string, ok
 		}
 	}
 	return timeout, true
-}
-
-// grpc reports whether a member would pass the request to its gRPC server. Members do so if the
-// content type contains "application/grpc"; the gRPC server responds with 415 if the type isn't
-// valid (etcd server/v3, embed/serve.go, grpcHandlerFunc).
-func (h *requestHead) grpc() bool {
-	return strings.Contains(h.contentType, "application/grpc")
 }
 
 // hasToken reports whether the request has an auth token, or asks for one.
@@ -89,8 +83,7 @@ func (s *stream) headFor(m *memberConn) []hpack.HeaderField {
 // parseRequest parses and checks a request's header list (RFC 9113 sections 8.2 and 8.3). It adds a
 // Via field and, unless the request has a token or is a login, noUser.
 func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bool) {
-	// If content-type is repeated, members use the first one, too.
-	h = &requestHead{length: -1, ours: 2, contentType: valueOf(fields, "content-type")}
+	h = &requestHead{length: -1, ours: 2}
 	h.fields = append(append(make([]hpack.HeaderField, 0, len(fields)+2), fields...), hpack.HeaderField{Name: "via", Value: via}, noUser)
 
 	pseudo := map[string]*string{":method": &h.method, ":scheme": &h.scheme, ":path": &h.path, ":authority": &h.authority}
@@ -143,11 +136,22 @@ func parseRequest(fields []hpack.HeaderField, via string) (h *requestHead, ok bo
 	if h.call = policy.CallOf(h.path); h.call.IsLogin() {
 		h.ours = 1
 	}
+	h.isGRPC = h.isForGRPCServer(valueOf(fields, "content-type")) // if that is repeated, members use the first one, too
 	h.fields = h.fields[:len(fields)+h.ours]
 	if h.call.IsLogin() {
 		h.fields = slices.DeleteFunc(h.fields, func(f hpack.HeaderField) bool { return policy.IsTokenField(f.Name, f.Value) })
 	}
 	return h, h.hasValidMethod() && h.hasValidTarget()
+}
+
+// grpcPath matches /package.Service/Method, so that methods of later versions of etcd pass too.
+var grpcPath = regexp.MustCompile(`^/\w+(\.\w+)+/\w+$`)
+
+// isForGRPCServer reports whether only a member's gRPC server can get the request, so that the rules for HTTP needn't apply.
+// With TLS, a member first routes by the path, and its JSON gateway takes any content type (createMux in
+// server/embed/serve.go). A web page may add any parameter to text/plain, but needs a preflight for gRPC's own type.
+func (h *requestHead) isForGRPCServer(contentType string) bool {
+	return strings.HasPrefix(contentType, "application/grpc") && (h.call != 0 || grpcPath.MatchString(h.path))
 }
 
 // hasValidMethod reports whether the method is well-formed, and isn't CONNECT.

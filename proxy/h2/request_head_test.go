@@ -62,13 +62,25 @@ func TestParseRequest(t *testing.T) {
 }
 
 func TestIsGRPC(t *testing.T) {
+	isGRPC := func(path, contentType string) bool {
+		h, _ := parseRequest(fieldsOf(":path", path, "content-type", contentType), "")
+		return h.isGRPC
+	}
 	for contentType, want := range map[string]bool{
-		"application/grpc": true, "application/grpc+proto": true, "application/grpc;charset=x": true,
-		"application/grpc-web": true, "application/grpcx": true, "text/x; application/grpc": true, "Application/gRPC": false, "application/json": false, "": false,
+		"application/grpc": true, "application/grpc+proto": true, "application/grpc;charset=x": true, "application/grpc-web": true,
+		"text/plain; x=application/grpc": false, "Application/gRPC": false, "application/json": false, "": false,
 	} {
-		h := requestHead{contentType: contentType}
-		if h.grpc() != want {
+		if isGRPC("/etcdserverpb.KV/Put", contentType) != want {
 			t.Errorf("%q: %v", contentType, !want)
+		}
+	}
+	for path, want := range map[string]bool{
+		"/etcdserverpb.KV/Later": true, "/a.v1.B/C": true,
+		"/v3/kv/put": false, "/v3/watch": false, "/v3beta/watch": false, "/v2/keys": false, "/debug/requests": false, "/other": false,
+		"/etcdserverpb.KV/../v3/kv/put": false, "/etcdserverpb.KV/..%2Fv3%2Fwatch": false, "/../metrics": false, "/v3/watch?/a.B/C": false,
+	} {
+		if isGRPC(path, "application/grpc") != want {
+			t.Errorf("%q: %v", path, !want)
 		}
 	}
 }
@@ -78,7 +90,7 @@ func TestIsGRPC(t *testing.T) {
 // member's certificate.
 func TestRepeatedContentType(t *testing.T) {
 	for _, first := range []string{"text/plain", ""} {
-		if h, _ := parseRequest(fieldsOf("content-type", first, "content-type", "application/grpc"), ""); h.grpc() {
+		if h, _ := parseRequest(fieldsOf(":path", "/etcdserverpb.KV/Put", "content-type", first, "content-type", "application/grpc"), ""); h.isGRPC {
 			t.Errorf("%q, then gRPC's: accepted", first)
 		}
 	}

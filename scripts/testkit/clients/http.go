@@ -3,6 +3,7 @@
 package clients
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -24,7 +25,7 @@ import (
 // response as it arrives. It fails if the response is missing or incomplete.
 //
 //	http [-unix PATH] [-cacert FILE] [-cert FILE -key FILE] [-tls 1.2] [-h2] [-chunked]
-//	     [-authorization TOKEN] [-origin ORIGIN] [-limit TIME] [-after FILE] METHOD URL [BODY]
+//	     [-authorization TOKEN] [-origin ORIGIN] [-host HOST] [-type CONTENT-TYPE] [-limit TIME] [-after FILE] METHOD URL [BODY]
 func HTTP(args []string) error {
 	flags := flag.NewFlagSet("http", flag.ContinueOnError)
 	unix := flags.String("unix", "", "connect to this socket")
@@ -34,6 +35,8 @@ func HTTP(args []string) error {
 	chunked := flags.Bool("chunked", false, "send the body without its length")
 	authorization := flags.String("authorization", "", "value of the Authorization field")
 	origin := flags.String("origin", "", "value of the Origin field")
+	host := flags.String("host", "", "value of the Host field")
+	contentType := flags.String("type", "", "value of the Content-Type field")
 	after := flags.String("after", "", `print "waiting" after 100 Continue, and send the body once this file exists`)
 	limit := flags.Duration("limit", 10*time.Minute, "time limit for the request")
 	if err := flags.Parse(args); err != nil || flags.NArg() < 2 || flags.NArg() > 3 {
@@ -61,6 +64,10 @@ func HTTP(args []string) error {
 	req, err := http.NewRequestWithContext(ctx, flags.Arg(0), flags.Arg(1), strings.NewReader(flags.Arg(2)))
 	if err != nil {
 		return err
+	}
+	req.Host = cmp.Or(*host, req.Host)
+	if *contentType != "" {
+		req.Header.Set("Content-Type", *contentType)
 	}
 	if *after != "" {
 		transport.ExpectContinueTimeout = *limit
