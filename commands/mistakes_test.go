@@ -92,6 +92,7 @@ proxy promote m4 --voter
 proxy start --self-signed-cert-validity 0
 proxy promote m5 --replace m3 --replace m4
 proxy promote m5 --replace m3,m4
+proxy promote m5 --replace=
 `
 
 // TestScreensOfMistakes compares the hints with testdata/screens. None may repeat a password.

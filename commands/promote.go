@@ -1,6 +1,7 @@
 package commands
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -84,6 +85,8 @@ func readPromoteOptions(env *Env, c *cli.Context) (*promotion.Options, error) {
 	case len(replaced) > 1:
 		return nil, console.UsageError("one promotion replaces one member; `etcdops proxy members` prints the commands that remove the others",
 			"--replace takes only one name or ID")
+	case c.IsSet("replace") && strings.TrimSpace(cmp.Or(replaced...)) == "": // otherwise, a script's unset variable would add a voter
+		return nil, console.UsageError("give it a value, or leave it out", "--replace is empty")
 	case len(replaced) == 1:
 		opts.Request.Replace = replaced[0]
 	}
