@@ -17,6 +17,7 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal"
 
 	"etcdops/commands"
+	"etcdops/commands/agent"
 	"etcdops/commands/builtin"
 	"etcdops/scripts/testkit/certs"
 	"etcdops/scripts/testkit/clients"
@@ -110,6 +111,7 @@ func etcdops(args []string) error {
 		}}
 	}
 	env.Journaled = journaled{}
+	agent.SurveyTimeout = time.Minute // a slow machine must not turn a refused start into a running proxy
 	os.Exit(commands.Run(context.Background(), env, os.Args))
 	return nil
 }

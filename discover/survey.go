@@ -3,8 +3,10 @@ package discover
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
+	"etcdops/discover/access"
 	"etcdops/discover/member"
 )
 
@@ -13,14 +15,14 @@ const surveyTimeout = 5 * time.Second
 
 // Survey reports whether the members ask for a certificate at their client URLs.
 type Survey struct {
-	IsAsked  bool // at least one URL asks for one; the other fields are then incomplete
-	NotAsked int  // the number of URLs that ask for none
-	Silent   int  // the number of URLs at which that couldn't be seen
+	access.Answers
+	HasAnswer bool // something has answered, if only a learner or a fallback
 }
 
 // SurveyCertificates finds the cluster as a first Refresh does, and connects to the members, except the one with the ID
-// own, which may be 0. It needs no quorum, and changes nothing, not even f.
-func (f *Follower) SurveyCertificates(ctx context.Context, own member.MemberID) (survey Survey) {
+// own, which may be 0. It returns early if isEnough accepts the answers so far. It needs no quorum, and changes nothing,
+// not even f.
+func (f *Follower) SurveyCertificates(ctx context.Context, own member.MemberID, isEnough func(Survey) bool) (survey Survey) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	config := f.Sources()
@@ -30,39 +32,67 @@ func (f *Follower) SurveyCertificates(ctx context.Context, own member.MemberID) 
 	once.StopWriting()
 	list, _ := once.Refresh(ctx) // without a list, there are no answers
 
-	answers, asked := make(chan Survey), 0
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	answers := map[string]urlAnswer{}
 	for _, m := range slices.Concat(list.Members, list.Fallbacks) {
 		if own != 0 && m.ID == own {
 			continue
 		}
 		for _, clientURL := range m.OwnURLs(list.Members) {
-			asked++
-			go func() { answers <- config.surveyAt(ctx, clientURL, m.ServerName) }()
+			all.Go(func() {
+				answer := config.surveyAt(ctx, clientURL, m.ServerName)
+				mu.Lock()
+				defer mu.Unlock()
+				answers[clientURL] = max(answers[clientURL], answer) // members may share a URL
+				survey = sumUp(list.Members, own, answers)
+				if isEnough(survey) {
+					cancel()
+				}
+			})
 		}
 	}
-
-	for range asked {
-		one := <-answers
-		survey = Survey{survey.IsAsked || one.IsAsked, survey.NotAsked + one.NotAsked, survey.Silent + one.Silent}
-		if survey.IsAsked {
-			cancel()
-		}
-	}
+	all.Wait()
 	return survey
 }
 
-// surveyAt returns the survey of one URL.
-func (c Config) surveyAt(ctx context.Context, clientURL, serverName string) Survey {
+// sumUp returns the survey for the answers at each URL so far.
+func sumUp(members []member.Member, own member.MemberID, answers map[string]urlAnswer) (s Survey) {
+	for _, answer := range answers {
+		s.IsAsked = s.IsAsked || answer == asksForOne
+		s.HasAnswer = s.HasAnswer || answer != silent
+	}
+	for _, m := range members {
+		has := func(answer urlAnswer) bool {
+			return slices.ContainsFunc(m.OwnURLs(members), func(raw string) bool { return answers[raw] == answer })
+		}
+		if !m.IsLearner && (own == 0 || m.ID != own) {
+			s.AddVoter(has(asksForOne), has(silent), has(asksForNone))
+		}
+	}
+	return s
+}
+
+// urlAnswer is whether a member asks for a certificate at one URL.
+type urlAnswer uint8
+
+const (
+	silent urlAnswer = iota // that couldn't be seen
+	asksForNone
+	asksForOne
+)
+
+func (c Config) surveyAt(ctx context.Context, clientURL, serverName string) urlAnswer {
 	if !member.UsesTLS(clientURL) {
-		return Survey{NotAsked: 1}
+		return asksForNone
 	}
 	dialer := c.Members.InteractiveDialer(serverName)
 	dialer.TLS.ClientSessionCache = nil // a member asks for no certificate in a resumed session
 	switch answer, _ := dialer.Get(ctx, clientURL, "/version"); {
-	case answer.WantsCertificate:
-		return Survey{IsAsked: true}
+	case dialer.WantsCertificate(ctx, clientURL, answer):
+		return asksForOne
 	case !answer.IsConnected:
-		return Survey{Silent: 1}
+		return silent
 	}
-	return Survey{NotAsked: 1}
+	return asksForNone
 }

@@ -3,6 +3,7 @@ package promote
 import (
 	"context"
 	"slices"
+	"time"
 
 	"etcdops/discover"
 	"etcdops/discover/access"
@@ -56,14 +57,24 @@ func (p *Promoter) ForbiddenHint(plan *Plan) prose.Text {
 	return hint
 }
 
+// surveyGrace is how long a member's start waits for silent members after another one has answered. Its clients wait too.
+const surveyGrace = 300 * time.Millisecond
+
 // surveyOthers asks the other members whether they require a certificate, if that decides about one of this member's URLs.
-// Without a certificate, this machine couldn't ask a member that does.
 func (p *Promoter) surveyOthers(ctx context.Context) {
 	j := p.journal
-	if len(p.policy(p.givenSettings(&j.Plan)).Forbidden(p.ListenURLs(&j.Plan)...)) == 0 || p.TLS.Files().Cert == "" {
+	if len(p.policy(p.givenSettings(&j.Plan)).Forbidden(p.ListenURLs(&j.Plan)...)) == 0 {
 		return
 	}
-	survey := p.Follower.SurveyCertificates(ctx, j.MemberID)
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	wasRequired := j.stored.OthersRequireCertificates
+	survey := p.Follower.SurveyCertificates(ctx, j.MemberID, func(s discover.Survey) bool {
+		if s.HasAnswer && (wasRequired == nil || !*wasRequired) { // otherwise, it takes all answers to open the URL again
+			time.AfterFunc(surveyGrace, cancel)
+		}
+		return s.IsAsked
+	})
 	p.locked(func() {
 		p.survey = &survey
 		p.readChanges()
@@ -78,18 +89,22 @@ func othersRequire(stored *bool, survey *discover.Survey) *bool {
 		return stored
 	case survey.IsAsked:
 		return new(true)
-	case survey.NotAsked > 0 && survey.Silent == 0:
+	case survey.HasAnswer && survey.Pending == 0:
 		return new(false)
 	}
 	return stored
 }
 
-// withAccess returns the plan with what this start has found out about the other members. If none answers and the journal
-// can't tell, they are taken to be like this member: they require a certificate if its https URLs do.
+// withAccess returns the plan with what this start has found out about the other members. If none answers, they are taken
+// to be like this member. Its client-cert-auth outweighs the journal, because the cluster may have changed since the last
+// start. Its CA alone doesn't, because a proxy also needs that to verify the members.
 func (p *Promoter) withAccess(plan Plan) Plan {
 	plan.OthersRequireCertificates = othersRequire(plan.OthersRequireCertificates, p.survey)
-	isUnknown := plan.OthersRequireCertificates == nil && p.survey != nil && p.survey.NotAsked == 0
-	if isUnknown && p.policy(p.givenSettings(&plan)).ChecksCertificates {
+	if p.survey == nil || p.survey.HasAnswer {
+		return plan
+	}
+	settings := p.givenSettings(&plan)
+	if etcd.IsOn(settings["client-cert-auth"]) || (plan.OthersRequireCertificates == nil && p.policy(settings).ChecksCertificates) {
 		plan.OthersRequireCertificates = new(true)
 	}
 	return plan

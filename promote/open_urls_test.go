@@ -45,23 +45,35 @@ func TestClosedURLs(t *testing.T) {
 // The member of 1.3.0 has an open URL. Its journal says that the others require certificates, or, like an older one, nothing.
 func TestReleasedOpenMember(t *testing.T) {
 	const key = `"others_require_certificates":true,`
-	const checks, checksNot = "--trusted-ca-file=ca", "--client-cert-auth=false"
+	const isFalse = `"others_require_certificates":false,`
+	const checks, checksNot, auth = "--trusted-ca-file=ca", "--client-cert-auth=false", "--client-cert-auth"
+	var (
+		nobody    = discover.Survey{}
+		allSilent = discover.Survey{Answers: access.Answers{Voters: 2, Pending: 2}}
+		oneOpen   = discover.Survey{Answers: access.Answers{Voters: 2, Open: 1, Pending: 1}, HasAnswer: true}
+		allOpen   = discover.Survey{Answers: access.Answers{Voters: 2, Open: 2}, HasAnswer: true}
+		oneAsks   = discover.Survey{Answers: access.Answers{IsAsked: true, Voters: 4, Open: 3}, HasAnswer: true}
+	)
 	for _, test := range []struct {
 		stored   string
 		survey   discover.Survey
 		flag     string
 		isClosed bool
 	}{
-		{key, discover.Survey{}, checks, true},
-		{key, discover.Survey{NotAsked: 1, Silent: 1}, checks, true},
-		{key, discover.Survey{NotAsked: 2}, checks, false},
-		{"", discover.Survey{IsAsked: true}, checks, true},
-		{"", discover.Survey{NotAsked: 2}, checks, false},
-		{"", discover.Survey{NotAsked: 1, Silent: 1}, checks, false},
-		{"", discover.Survey{Silent: 2}, checks, true},
-		{"", discover.Survey{Silent: 2}, checksNot, false},
-		{"", discover.Survey{}, checksNot, false},
-		{`"others_require_certificates":false,`, discover.Survey{Silent: 2}, checks, false},
+		{key, nobody, checks, true},
+		{key, oneOpen, checks, true},
+		{key, allOpen, checks, false},
+		{"", oneAsks, checks, true},
+		{"", allOpen, checks, false},
+		{"", oneOpen, checks, false},
+		{"", allSilent, checks, true},
+		{"", allSilent, checksNot, false},
+		{"", nobody, checksNot, false},
+		{isFalse, oneAsks, checks, true},
+		{isFalse, allSilent, checks, false},
+		{isFalse, allSilent, auth, true},
+		{isFalse, nobody, auth, true},
+		{isFalse, oneOpen, auth, false},
 	} {
 		dir, _ := cutJournal(t, promotedOpen, 10, key, test.stored)
 		p := openDir(t, dir)

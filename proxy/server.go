@@ -33,7 +33,7 @@ import (
 // Options configure a Server.
 type Options struct {
 	ports.Options
-	// Access says at which URLs clients are refused while the members ask for our certificate.
+	// Access says at which URLs clients are refused while the members ask for our certificate: see access.Answers.
 	Access access.Policy
 	// CORS and HostNames: see h1.Relay.
 	CORS, HostNames []string
@@ -107,7 +107,7 @@ func (s *Server) Start(kill context.Context) (err error) {
 	s.forbidden = s.Access.Forbidden(s.Ports.URLs()...)
 	s.setLimits()
 	s.startRelays(ctx)
-	s.tasks.Go(func() { s.warnOfRefusal(ctx) })
+	s.tasks.Go(func() { s.followAccess(ctx) })
 	s.Members.serve(s)
 
 	conns, closeConns := context.WithCancel(ctx)
@@ -120,13 +120,6 @@ func (s *Server) Start(kill context.Context) (err error) {
 		s.Logger.Info("not on Linux: the proxy notices late, or not at all, that a client has disconnected", "os", runtime.GOOS)
 	}
 	return nil
-}
-
-// warnOfRefusal logs why clients are refused, as soon as they are.
-func (s *Server) warnOfRefusal(ctx context.Context) {
-	if len(s.forbidden) > 0 && s.director.AwaitLending(ctx) {
-		s.Logger.Warn("clients without a certificate are refused", "reason", access.Problem(s.forbidden...), "hint", access.Hint(s.forbidden...))
-	}
 }
 
 // Stop drains the connections and closes the ports. It returns how many requests failed because they

@@ -52,7 +52,8 @@ func (l *MemberList) Status() admin.Status {
 	case s != nil && !s.director.Snapshot().AnyUsable:
 		st.NotReady = []prose.Text{"no member answers"}
 	}
-	if s != nil && s.director.Snapshot().LendsCertificate {
+	if s != nil && !s.director.Access().Serves() {
+		st.RefusesAll = len(s.forbidden) == len(s.Ports.URLs())
 		st.Refuse(s.forbidden, access.Hint(s.forbidden...))
 	}
 	if age := time.Since(v.list.At); v.hasList && v.err != nil && age > staleIntervals*l.interval {

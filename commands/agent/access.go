@@ -1,17 +1,26 @@
 package agent
 
 import (
+	"context"
+	"time"
+
 	"etcdops/commands/console"
 	"etcdops/discover"
 	"etcdops/discover/access"
 	"etcdops/discover/prose"
 )
 
-// refuseServingNobody returns a usage error if the proxy would refuse the clients at all its URLs. If no member answers, the
-// proxy starts, and refuses them once it knows.
+// SurveyTimeout is how long the question about certificates may delay the proxy's port. During a restart, systemd only
+// keeps that open for a second. It is a variable, so that no test depends on the speed of the machine.
+var SurveyTimeout = 300 * time.Millisecond
+
+// refuseServingNobody returns a usage error if the proxy would refuse the clients at all its URLs. Unless the members show
+// that at once, the proxy starts, and refuses them when it knows.
 func (a *agent) refuseServingNobody() error {
+	ctx, cancel := context.WithTimeout(a.ctx, SurveyTimeout)
+	defer cancel()
 	forbidden := a.mayLendAt()
-	if len(forbidden) == len(a.conf.ClientURLs()) && a.survey().IsAsked {
+	if len(forbidden) == len(a.conf.ClientURLs()) && a.survey(ctx).Verdict(a.conf.AllowClientCertCN) == access.Refused {
 		return console.UsageError(access.Hint(forbidden...), "the proxy would serve nobody: %s", access.Problem(forbidden...))
 	}
 	return nil
@@ -25,7 +34,14 @@ func (a *agent) mayLendAt() []string {
 	return a.conf.Access.Forbidden(urlStrings(a.conf.ClientURLs())...)
 }
 
-func (a *agent) survey() discover.Survey { return a.follower.SurveyCertificates(a.ctx, 0) }
+// survey asks the members until no further answer can change the verdict.
+func (a *agent) survey(ctx context.Context) discover.Survey {
+	return a.follower.SurveyCertificates(ctx, 0, func(s discover.Survey) bool {
+		now := s.Verdict(a.conf.AllowClientCertCN)
+		s.IsAsked = true // a pending voter may be the first that asks
+		return now == access.Refused || s.Verdict(a.conf.AllowClientCertCN) == access.MostOpen
+	})
+}
 
 // checkAccess returns an error if the next start would refuse the clients of a URL. isKnown is false if that depends on
 // members that don't answer.
@@ -38,11 +54,12 @@ func (a *agent) checkAccess() (isKnown bool, _ error) {
 	if len(forbidden) == 0 {
 		return true, nil
 	}
-	survey := a.survey()
-	if survey.IsAsked {
+	survey := a.survey(a.ctx)
+	verdict := survey.Verdict(a.conf.AllowClientCertCN)
+	if verdict == access.Refused {
 		return true, refusal(forbidden, access.Hint(forbidden...))
 	}
-	return survey.NotAsked > 0, nil
+	return survey.HasAnswer && verdict.Serves(), nil
 }
 
 // refusal returns the error for forbidden URLs, or nil if there are none.

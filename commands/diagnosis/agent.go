@@ -19,8 +19,10 @@ type Agent struct {
 
 	Ready     bool // as /readyz reports it
 	OwnSilent bool // see health.Own.Silent
-	// LendsCertificate means that clients without a certificate get into a cluster that requires one.
+	// LendsCertificate means that clients without a certificate get into members that require one.
 	LendsCertificate bool
+	// FirstToAsk are the members that require a certificate, while they are too few for the proxy to refuse its clients.
+	FirstToAsk health.Rows
 
 	Lockout      *admin.CertificateFile  // the certificate whose dates leave clients no URL at which they can connect, or nil
 	LockoutFile  *prose.Problem          // likewise, for a file that a member's etcd can't use
@@ -37,24 +39,30 @@ func OfAgent(answers *lookup.Status) *Agent {
 
 	own := a.Cluster.Evidence().Own
 	a.OwnSilent = own != nil && own.Silent
-	wantsCertificate := slices.ContainsFunc(a.Cluster.Members, func(m health.Row) bool { return m.WantsCertificate })
-	a.LendsCertificate = wantsCertificate && len(answers.Status.OpenURLs) > 0
-	if own != nil && slices.ContainsFunc(a.Cluster.Members, func(m health.Row) bool { return m.WantsCertificate && m.ID != own.ID }) {
-		a.judgeOpenURLs(&answers.Status)
-	}
+	a.judgeOpenURLs(answers, own)
 	a.judgeFiles(answers)
 	return a
 }
 
-// judgeOpenURLs judges a member whose cluster requires certificates. If that began after the member's start, its etcd
-// still serves the URLs that the next start closes.
-func (a *Agent) judgeOpenURLs(st *admin.Status) {
-	open := access.Policy{OpenTo: st.OpenTo, SocketMode: fs.ModePerm}.Forbidden(st.OpenURLs...)
-	if st.OpenTo == "" || len(open) == 0 {
-		return
+// judgeOpenURLs judges the URLs that serve without a certificate, if members ask for one. own is nil for a proxy.
+func (a *Agent) judgeOpenURLs(answers *lookup.Status, own *health.Own) {
+	st := &answers.Status
+	asking := a.Cluster.Members.Where(func(m *health.Row) bool {
+		// A proxy lends nothing to a member that refuses it. Another user can't tell, because they lack its files.
+		return m.WantsCertificate && (m.Answers() || own != nil || answers.Limited)
+	})
+	a.LendsCertificate = len(asking) > 0 && len(st.OpenURLs) > 0
+
+	forbidden := access.Policy{OpenTo: st.OpenTo, SocketMode: fs.ModePerm}.Forbidden(st.OpenURLs...)
+	switch {
+	case st.OpenTo == "" || len(forbidden) == 0:
+	case own == nil:
+		a.FirstToAsk = asking
+	case slices.ContainsFunc(asking, func(m health.Row) bool { return m.ID != own.ID }):
+		// That has begun after the member's start, so its etcd still serves the URLs that the next start closes.
+		a.Ready, st.RefusedHint = false, "restart the member to close that URL; to serve its clients, first see docs/security.md"
+		st.NotReady = append(st.NotReady, prose.F("%s, so anybody who can connect there gets in", access.Problem(forbidden...)))
 	}
-	a.Ready, st.RefusedHint = false, "restart the member to close that URL; to serve its clients, first see docs/security.md"
-	st.NotReady = append(st.NotReady, prose.F("%s, so anybody who can connect there gets in", access.Problem(open...)))
 }
 
 // judgeFiles judges this machine's TLS files.

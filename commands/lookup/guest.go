@@ -2,7 +2,6 @@ package lookup
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"slices"
@@ -113,7 +112,6 @@ func (g *guest) Status(ctx context.Context) (*Status, error) {
 	default:
 		status.Status.ClusterID, status.Cluster = cluster.ClusterID, cluster
 		status.Status.OpenURLs = g.openURLs()
-		askIfCertificateWanted(ctx, cluster.Evidence.Members)
 	}
 	return status, nil
 }
@@ -125,19 +123,6 @@ func (g *guest) openURLs() []string {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(urls), func(u string) bool { return strings.HasPrefix(u, "unix") })
-}
-
-// askIfCertificateWanted sets WantsCertificate for one member. Without the members' CA, a guest's handshakes end before a
-// member asks for a certificate. So this repeats one handshake unverified, and sends no secret.
-func askIfCertificateWanted(ctx context.Context, rows health.Rows) {
-	lacksHandshake := func(m health.Row) bool { // it may run, but hasn't answered at a URL of its own
-		return len(m.ClientURLs) > 0 && m.Status != member.Unreachable && !slices.Contains(m.ClientURLs, m.AnsweredAt)
-	}
-	if i := slices.IndexFunc(rows, lacksHandshake); i >= 0 {
-		unverified := remote.Access{TLS: &tls.Config{InsecureSkipVerify: true}}
-		answer, _ := unverified.InteractiveDialer("").Get(ctx, rows[i].ClientURLs[0], "/version")
-		rows[i].WantsCertificate = answer.WantsCertificate
-	}
 }
 
 func (g *guest) resolve(ctx context.Context, login remote.Credentials) (*discover.Resolution, *health.Inspector, error) {

@@ -37,7 +37,7 @@ type Status struct {
 	ListUnconfirmed bool `json:"list_unconfirmed,omitempty"`  // auth hides the member list from the proxy
 	OwnSilent       bool `json:"own_member_silent,omitempty"` // see health.Own.Silent
 
-	// LendsCertificate means that clients without a certificate get into a cluster that requires one.
+	// LendsCertificate means that clients without a certificate get into members that require one.
 	LendsCertificate bool `json:"lends_certificate,omitempty"`
 
 	// CertificateExpired means that an expired certificate leaves clients no URL at which they can connect.
@@ -109,6 +109,9 @@ func (r *Status) Page(c *console.Console, format string) console.Page {
 		return page // there are no counters
 	}
 
+	if asking := r.diagnosis.FirstToAsk; len(asking) > 0 {
+		page.Note("", prose.F("Clients need a certificate at %s. Once that holds for half of the voters, the proxy refuses those without one: see docs/security.md.", asking.Names("and")))
+	}
 	noteRoute(&page, &r.Status)
 	noteLeaderCheck(&page, &r.Status, format)
 	noteMissingAPIs(&page, r.Status.MissingAPIs)

@@ -231,6 +231,7 @@ func (rs Rows) withFallback(answer Row) Rows {
 		answer.ID, answer.Name, answer.Role = listed.ID, listed.Name, listed.Role
 		answer.PeerURLs, answer.ClientURLs = listed.PeerURLs, listed.ClientURLs
 		answer.Used, answer.Why = listed.Used, prose.Of(listed.Reason)
+		answer.WantsCertificate = answer.WantsCertificate || listed.WantsCertificate
 		rs[n] = answer
 	}
 	return rs

@@ -113,12 +113,13 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
 	answers := make(chan Row, len(clientURLs))
-	errs := make([]error, len(clientURLs))
+	errs, wantsCertificate := make([]error, len(clientURLs)), make([]bool, len(clientURLs))
 	var all sync.WaitGroup
 	for n, clientURL := range clientURLs {
 		all.Go(func() {
 			asked := row
 			errs[n] = i.askThroughBalancer(ctx, clientURL, m, members, &asked)
+			wantsCertificate[n] = asked.WantsCertificate
 			if errs[n] == nil {
 				answers <- asked
 				cancel()
@@ -130,6 +131,7 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 	if len(answers) > 0 {
 		return <-answers
 	}
+	row.WantsCertificate = slices.Contains(wantsCertificate, true) // that may be why it hasn't answered
 	i.markUnreachable(&row, m, clientURLs, errs)
 	return row
 }
@@ -197,7 +199,9 @@ func (i *Inspector) leadsToProxy(clientURL string) bool {
 // member can't be reached there.
 func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Member, row *Row) error {
 	asked := time.Now()
-	c, answer, err := i.InteractiveDialer(m.ServerName).Probe(ctx, clientURL)
+	dialer := i.InteractiveDialer(m.ServerName)
+	c, answer, err := dialer.Probe(ctx, clientURL)
+	row.WantsCertificate = dialer.WantsCertificate(ctx, clientURL, answer)
 	if err != nil {
 		return err
 	}
@@ -209,7 +213,6 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 	}
 	if to, err := member.ParseURL(clientURL); err == nil && answer.Certificate != nil {
 		row.Certificate = &Certificate{NotAfter: answer.Certificate.NotAfter, OtherName: answer.Certificate.VerifyHostname(to.Hostname()) != nil}
-		row.WantsCertificate = answer.WantsCertificate
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, answer.CallsLimit())

@@ -117,6 +117,17 @@ func (d Dialer) dial(ctx context.Context, to *url.URL, host string, answer *Resp
 	return secured, explainTimeout(ctx, err, ErrNoHandshake)
 }
 
+// WantsCertificate reports whether the member that has given this response at a URL asks for a client certificate. A
+// handshake ends before that question if we don't trust the member's certificate. It is then repeated unverified, and
+// without any secret.
+func (d Dialer) WantsCertificate(ctx context.Context, rawURL string, answer Response) bool {
+	if answer.Certificate != nil && !answer.IsConnected && !answer.WantsCertificate {
+		d.TLS = &tls.Config{InsecureSkipVerify: true}
+		answer, _ = d.Get(ctx, rawURL, "/version")
+	}
+	return answer.WantsCertificate
+}
+
 // NoteRequest makes a configuration set isAsked if the server asks for a certificate. It chooses one as crypto/tls does.
 func NoteRequest(config *tls.Config, isAsked *bool) *tls.Config {
 	choose := config.GetClientCertificate // etcd's library sets it

@@ -29,6 +29,29 @@ func (c *check) openness(before *promote.Plan) {
 	}
 }
 
+// certificatesTurnedOn checks an update that turns client-cert-auth on beside an open URL. If the other members follow
+// later, nothing restarts this one, and that URL would stay the only way in without a key. So the operator decides now.
+func (c *check) certificatesTurnedOn(before *promote.Plan) {
+	isTurnedOn := etcd.IsOn(c.settings["client-cert-auth"]) && !etcd.IsOn(c.promoter.MemberSettings(before)["client-cert-auth"])
+	strict := requiring(c.Plan, new(true))
+	open := slices.DeleteFunc(c.promoter.ForbiddenURLs(strict), func(raw string) bool { return slices.Contains(c.promoter.ForbiddenURLs(before), raw) })
+	switch {
+	case !isTurnedOn || len(open) == 0: // nothing is left open
+	case slices.ContainsFunc(c.members, func(m health.Row) bool { return m.WantsCertificate }):
+		c.note("the restart closes %s, because the other members require a client certificate; to serve its clients, first see docs/security.md", strings.Join(open, " and "))
+	default:
+		c.refuse("first restart this member with other settings: "+c.promoter.ForbiddenHint(strict),
+			"%s would require a client certificate, but still ask for none at %s", c.Plan.Name, strings.Join(open, " and "))
+	}
+}
+
+// requiring returns a copy of a plan with another value of OthersRequireCertificates.
+func requiring(plan *promote.Plan, others *bool) *promote.Plan {
+	changed := *plan
+	changed.OthersRequireCertificates = others
+	return &changed
+}
+
 // clearClientURLs returns the member's http URLs for other machines' clients, if the other members have none.
 func (c *check) clearClientURLs(plan *promote.Plan) []string {
 	return c.clearURLs(slices.Concat(c.promoter.ListenURLs(plan), plan.AdvertiseClientURLs), func(m health.Row) []string { return m.ClientURLs })
@@ -55,9 +78,14 @@ func isClear(raw string) bool { return promote.Scheme(raw) == "http" && promote.
 
 // proxyAccess refuses a demotion after which the proxy would refuse the clients at all its URLs, and not start again.
 func (c *check) proxyAccess() {
+	var others access.Answers
+	for _, m := range c.members.Voters() {
+		if m.ID != c.MemberID {
+			others.AddVoter(m.WantsCertificate, false, m.Answers())
+		}
+	}
 	urls := c.promoter.ClientURLs
-	isRequired := slices.ContainsFunc(c.members, func(m health.Row) bool { return m.WantsCertificate && m.ID != c.MemberID })
-	if forbidden := c.promoter.Access.Forbidden(urls...); isRequired && len(forbidden) == len(urls) {
+	if forbidden := c.promoter.Access.Forbidden(urls...); len(forbidden) == len(urls) && !others.Verdict(c.promoter.AllowClientCertCN).Serves() {
 		c.refuse("first restart this member with other settings: "+access.Hint(forbidden...), "the proxy would serve nobody: %s", access.Problem(forbidden...))
 	}
 }

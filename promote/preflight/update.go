@@ -88,7 +88,8 @@ func (c *check) update(ctx context.Context) error {
 	if len(p.needs) > 0 {
 		c.propose(p)
 	} else {
-		c.openness(before)
+		c.openness(requiring(before, c.Plan.OthersRequireCertificates)) // a guess about the others is no fault of this update
+		c.certificatesTurnedOn(before)
 	}
 	c.serverCertificate()
 	c.peerCertificate()

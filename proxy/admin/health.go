@@ -48,7 +48,7 @@ func (s *Status) ProxyHealth(q HealthQuery) Health {
 	switch {
 	case s.NoProxy:
 		return Unhealthy("no proxy is running")
-	case s.WrongCluster != 0 || s.Health.Answering == 0:
+	case s.WrongCluster != 0 || s.Health.Answering == 0 || s.RefusesAll:
 		return Unhealthy(prose.Join(s.NotReady, "; ").String())
 	case s.Health.Healthy == 0 && !q.Serializable:
 		return Unhealthy("RAFT NO LEADER")

@@ -44,6 +44,7 @@ type Status struct {
 	OpenTo      string     `json:"open_to,omitempty"`      // the setting --open-to; "" from an agent up to 1.3.0
 	RefusedURLs []string   `json:"refused_urls,omitempty"` // the URLs that would be open, but refuse clients without a certificate
 	RefusedHint prose.Text `json:"refused_hint,omitempty"` // how to serve those clients
+	RefusesAll  bool       `json:"-"`                      // the proxy has no other client URL
 }
 
 // Refuse records that the clients of these URLs, which may be none, are refused for lack of a certificate.

@@ -22,6 +22,7 @@
 //	How long do open calls stay at a member that fails?      state/drain.go
 //	What happens when a member stops?                        state/stop.go
 //	Who is a client without a token at an old member?        state/cert_user.go
+//	Which members let anybody in?                            state/access.go
 //	Which timers are there?                                  timers/timers.go
 package director
 
@@ -32,6 +33,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"etcdops/discover/access"
 	"etcdops/discover/member"
 	"etcdops/proxy/director/probe"
 	"etcdops/proxy/director/state"
@@ -76,10 +78,12 @@ func (d *Director) AwaitChecks() {
 	d.await(nil, timers.FirstChecks, func(v *view) bool { return d.Prefer.None || len(v.Endpoints) <= 1 || v.AllChecked() })
 }
 
-// AwaitLending blocks until a member has asked for our certificate. It reports false if ctx is done first.
-func (d *Director) AwaitLending(ctx context.Context) bool {
-	d.await(ctx.Done(), forever, func(v *view) bool { return v.LendsCertificate || ctx.Err() != nil })
-	return d.Snapshot().LendsCertificate
+// Access returns what happens to the clients that may not use our certificate.
+func (d *Director) Access() access.Verdict { return d.current().Answers.Verdict(d.AllowClientCertCN) }
+
+// AwaitAccess blocks until Access is no longer last. It reports false if ctx is done first.
+func (d *Director) AwaitAccess(ctx context.Context, last access.Verdict) bool {
+	return d.await(ctx.Done(), forever, func(*view) bool { return d.Access() != last || ctx.Err() != nil }) && ctx.Err() == nil
 }
 
 // Pause makes new calls wait until resume is called. It returns when the members have answered the open calls, or when

@@ -90,7 +90,7 @@ func (c *Call) passes(v *view, e *Endpoint, now time.Time) bool {
 // IsForbidden reports whether the call would get in with our certificate, although its client may not use that. It can
 // change with each new connection to a member, so a relay must ask once it has the connection; Admit does.
 func (c *Call) IsForbidden() bool {
-	return c.Forbidden != nil && c.options.Director.current().LendsCertificate
+	return c.Forbidden != nil && !c.options.Director.Access().Serves()
 }
 
 // awaitsUserLookup reports whether the call should wait for a lookup, because an old member would otherwise log it. It
@@ -128,7 +128,7 @@ func (c *Call) pickOrWait() (*Endpoint, *Failure) {
 	case c.Client.Status().IsGone || v.isLast:
 		return nil, &Failure{Code: ClientGone}
 	case c.IsForbidden():
-		return nil, &Failure{Code: OpenURL, Err: c.Forbidden}
+		return nil, c.awaitAccess()
 	case v.IsPaused:
 		return nil, c.awaitResume()
 	}

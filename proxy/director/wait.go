@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"etcdops/discover/access"
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/director/timers"
 	"etcdops/proxy/policy"
@@ -65,6 +66,18 @@ func (c *Call) awaitResume() *Failure {
 		return &Failure{Code: Paused, Err: errPaused}
 	}
 	c.history.noMemberSince = time.Time{}
+	return nil
+}
+
+// awaitAccess refuses a forbidden call, unless the first checks of the other voters are about to let it in. Otherwise, the
+// order of the first handshakes would decide about the clients that have waited for the proxy's start.
+func (c *Call) awaitAccess() *Failure {
+	defer c.reserveMemory()()
+	d := c.options.Director
+	isOver := c.wait(c.timeLeft(time.Now()), func(*view, ClientStatus) bool { return d.Access() != access.Undecided })
+	if !isOver || d.Access() == access.Refused {
+		return &Failure{Code: OpenURL, Err: c.Forbidden}
+	}
 	return nil
 }
 

@@ -105,7 +105,7 @@ func (x *exchange) run(ctx context.Context) (open bool) {
 	case err != nil:
 		x.countLeft()
 		return false
-	case x.path == endpointsPath && (socket.Of(x.cc.c).Forbidden == nil || !x.r.Director.Snapshot().LendsCertificate):
+	case x.path == endpointsPath && (socket.Of(x.cc.c).Forbidden == nil || x.r.Director.Access().Serves()):
 		return x.listEndpoints()
 	case x.r.CORS != nil && x.head.method == http.MethodOptions:
 		return x.reply(http.StatusOK, http.Header{}, nil)

@@ -218,7 +218,7 @@ func (t *Target) dial(ctx context.Context, address, proto string) (net.Conn, err
 	var isAsked bool
 	secure, err := remote.Handshake(ctx, c, remote.NoteRequest(remote.ForName(conf, ""), &isAsked), t.Host, proto)
 	t.reportCertificate(secure, err)
-	if err == nil { // before any request can use the connection
+	if err == nil || isAsked { // before any request can use the connection; before TLS 1.3, a refusal ends the handshake
 		t.Events.Report(state.Handshaken{Endpoint: t.ID, ShowsCertificate: isAsked && conf != nil && len(conf.Certificates) > 0})
 	}
 	switch {

@@ -16,7 +16,8 @@ type Facts struct {
 	Revision      int64 // the member's revision at the last ping
 	Certificate   Certificate
 
-	ShowsCertificate bool // the member has asked for our certificate in the latest complete handshake
+	ShowsCertificate bool // the member has asked for our certificate in the latest handshake that has got that far
+	IsOpen           bool // the member has answered a ping without that question, and hasn't asked since
 	CertUser         CertUser
 
 	// NoCertUserAt is the address at which the last ping has seen that auth is on, and that a watch with
@@ -53,7 +54,7 @@ type (
 		NoCertUserAt  string
 		CertName      string // the common name in our certificate
 	}
-	// Handshaken reports a complete handshake.
+	// Handshaken reports a handshake that has shown whether the member asks for a certificate.
 	Handshaken struct {
 		Endpoint         ID
 		ShowsCertificate bool
@@ -77,6 +78,7 @@ func (p Pong) apply(m *Machine) {
 		}
 		m.updateCertUser(e, p)
 		f.AnsweredAt = p.Began
+		f.IsOpen = !f.ShowsCertificate
 		f.Revision = p.Revision
 		f.IsLocal = p.IsLocal
 		f.RefusesNoUser = p.RefusesNoUser
@@ -88,6 +90,7 @@ func (p Pong) apply(m *Machine) {
 func (h Handshaken) apply(m *Machine) {
 	if e := m.find(h.Endpoint); e != nil {
 		e.facts.ShowsCertificate = h.ShowsCertificate
+		e.facts.IsOpen = e.facts.IsOpen && !h.ShowsCertificate
 	}
 }
 

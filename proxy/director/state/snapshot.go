@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"etcdops/discover/access"
 	"etcdops/discover/member"
 	"etcdops/proxy/director/timers"
 	"etcdops/proxy/stats"
@@ -36,8 +37,8 @@ type Summary struct {
 	UsesFallback bool // a member answers at a fallback, and none at an advertised URL
 	// IsFallbackUndecided means that the first calls would wait at one silent URL after another.
 	IsFallbackUndecided bool
-	// LendsCertificate means that a member asks for our certificate, so that clients get in with that instead of their own.
-	LendsCertificate bool
+	// Answers say which members ask for our certificate, so that clients get in with that instead of their own.
+	Answers access.Answers
 
 	IsPaused        bool
 	IsQuiet         bool // the proxy is paused, and members have no open calls
@@ -146,11 +147,11 @@ func (m *Machine) summary() Summary {
 		ListVersion: m.listVersion, Health: m.tally(), AnyUsable: m.anyUsable(), HasQuorum: m.hasQuorum(),
 		UsesFallback: m.usesFallback(), IsFallbackUndecided: m.isFallbackUndecided(),
 		HasOneVoter: len(m.members) == 1 && len(m.members[0].PeerURLs) > 0, IsOverBudget: m.isOverBudget(),
-		LendsCertificate: slices.ContainsFunc(m.endpoints, func(e *endpoint) bool { return e.facts.ShowsCertificate }),
-		IsPaused:         isPaused,
-		IsQuiet:          isPaused && m.dueOrWake(m.pausedAt.Add(timers.SendLag)) && m.total().OpenCalls == 0,
-		AwaitsOpenCalls:  isPaused || m.delaysMember(),
-		ExpectsCalls:     m.expectsCalls(), CatchUps: m.catchUps, Defrag: m.defrag.Defrag, raceAbove: m.raceThresholds(),
+		Answers:         m.answers(),
+		IsPaused:        isPaused,
+		IsQuiet:         isPaused && m.dueOrWake(m.pausedAt.Add(timers.SendLag)) && m.total().OpenCalls == 0,
+		AwaitsOpenCalls: isPaused || m.delaysMember(),
+		ExpectsCalls:    m.expectsCalls(), CatchUps: m.catchUps, Defrag: m.defrag.Defrag, raceAbove: m.raceThresholds(),
 	}
 	if m.lastStop != nil {
 		s.LastStop = m.lastStop.Hold
