@@ -277,7 +277,7 @@ func (p *Promoter) waitForLock(ctx context.Context) error {
 // allowedHost returns the first host in --host-whitelist, or "" without that flag. etcd refuses HTTP
 // requests to other hosts, even on a unix socket (ServeHTTP in server/embed/serve.go).
 func (p *Promoter) allowedHost() string {
-	host, _, _ := strings.Cut(p.MemberSettings(&p.journal.Plan)["host-whitelist"], ",")
+	host, _, _ := strings.Cut(p.MemberSettings(&p.journal.Plan)[hostWhitelistFlag], ",")
 	return host
 }
 

@@ -68,6 +68,9 @@ type Plan struct {
 	OthersRequireCertificates *bool `json:"others_require_certificates,omitempty"`
 	// ListenPeerURLsFrom is fromName or fromOperator, or "" if neither is known to apply: see peer_urls.go.
 	ListenPeerURLsFrom string `json:"listen_peer_urls_from,omitempty"`
+	// The next two fields are empty in a journal up to 2.0.0. Clients may reach such a member at any address, and by any name.
+	AvoidsWildcard bool     `json:"avoids_wildcard,omitempty"` // a name in a client URL doesn't open all addresses: see moreClientURLs
+	LoopbackNames  []string `json:"loopback_names,omitempty"`  // see hostWhitelist; each start reads them again
 	// ServiceSettings are the service's own values of the settings that the plan overrides, as they were
 	// when the plan was made. A service setting that has changed since then overrides the plan.
 	ServiceSettings map[string]string `json:"service_settings,omitempty"`
@@ -109,15 +112,16 @@ func (p *Promoter) Plan(r Request, binary etcd.Binary, members []health.Row) *Pl
 		}
 	}
 
-	return new(p.narrowPeerURLs(Plan{
+	plan := Plan{
 		Leftover: noLeftover == nil, Old: old,
 		Request: r, DataDir: p.DataDir, WALDir: p.Settings["wal-dir"], Binary: binary, Stamp: etcd.Stamp(),
-		MoreClientURLs: moreClientURLs(p.ClientURLs, &r),
-		ClusterID:      p.Follower.Last().ClusterID,
+		ClusterID: p.Follower.Last().ClusterID,
 
-		ListenPeerURLsFrom:        from,
-		OthersRequireCertificates: new(slices.ContainsFunc(members, func(m health.Row) bool { return m.WantsCertificate })),
-	}))
+		ListenPeerURLsFrom: from, AvoidsWildcard: true, LoopbackNames: loopbackNames(hostsFile),
+		OthersRequireCertificates: new(slices.ContainsFunc(members, func(m health.Row) bool { return m.WantsCertificate && m.Answers() })),
+	}
+	plan.MoreClientURLs = moreClientURLs(p.ClientURLs, &plan)
+	return new(p.narrowPeerURLs(plan))
 }
 
 // MoreClientURLs returns the URLs at which the member listens for clients, but the proxy doesn't.
@@ -218,6 +222,10 @@ func (p *Promoter) MemberSettings(plan *Plan) map[string]string {
 	ca := cmp.Or(settings["trusted-ca-file"], p.Settings["trusted-ca-file"])
 	if ca != "" && slices.ContainsFunc(p.ForbiddenURLs(plan), IsSecure) {
 		settings["trusted-ca-file"] = ca
+	}
+
+	if names := p.hostWhitelist(plan, settings); names != "" && settings[hostWhitelistFlag] == "" {
+		settings[hostWhitelistFlag] = names
 	}
 
 	// By default, etcd lets every web page read its answers. It has no value for "none", but serves no pages itself.

@@ -87,6 +87,38 @@ func TestIsReachable(t *testing.T) {
 	}
 }
 
+// A name in a client URL opens all addresses in a stored plan, but not in a new one.
+func TestListenURLsForNames(t *testing.T) {
+	hosts := Hosts{"m4": {"10.0.0.4", "10.0.0.4"}, "debian": {"127.0.1.1", "10.0.0.4"}, "alone": {"127.0.1.1", ""}, "front": {"10.1.0.4", "10.1.0.4"}}
+	for _, test := range []struct{ peer, client, want string }{
+		{"m4", "m4:4001", "10.0.0.4:4001"},
+		{"10.0.0.4", "front:4001", "10.1.0.4:4001"},
+		{"10.0.0.4", "debian:4001", "10.0.0.4:4001,127.0.1.1:4001"},
+		{"127.0.0.4", "alone:4001", "127.0.1.1:4001"},
+		{"10.0.0.4", "nat:4001", "10.0.0.4:4001"},
+		{"nat", "nat:4001", "10.0.0.4:4001"},
+		{"nat", "nat:2379", ""}, // the preflight refuses that
+	} {
+		p := &Promoter{ClientURLs: []string{"http://localhost:2379"}}
+		plan := Plan{Request: Request{PeerURLs: []string{"http://" + test.peer + ":2380"}, AdvertiseClientURLs: []string{"http://" + test.client}, Hosts: hosts}}
+		plan.ListenPeerURLs = listenURLs(plan.PeerURLs)
+		var peerAddresses []string
+		if hasName(plan.PeerURLs[0]) {
+			peerAddresses = []string{"10.0.0.4"}
+		}
+		atStart := func() string {
+			plan.MoreClientURLs = moreClientURLs(p.ClientURLs, &plan)
+			return strings.ReplaceAll(strings.Join(p.restrict(plan, peerAddresses).MoreClientURLs, ","), "http://", "")
+		}
+
+		stored := atStart()
+		plan.AvoidsWildcard = true
+		if got := atStart(); got != test.want || !strings.HasPrefix(stored, "0.0.0.0:") {
+			t.Errorf("%+v: listens at %q, and with a stored plan at %q", test, got, stored)
+		}
+	}
+}
+
 // TestListenURLs tests that the member can be reached at the URLs that it advertises.
 func TestListenURLs(t *testing.T) {
 	for _, test := range []struct{ proxy, advertised, want string }{
@@ -99,11 +131,11 @@ func TestListenURLs(t *testing.T) {
 		{"http://10.0.0.4:2379", "http://m4.example:4001", "http://0.0.0.0:4001"},
 		{"http://10.0.0.4:2379", "http://192.0.2.1:2379", ""}, // another machine's address
 	} {
-		if got := strings.Join(moreClientURLs([]string{test.proxy}, &Request{AdvertiseClientURLs: []string{test.advertised}}), ","); got != test.want {
+		if got := strings.Join(moreClientURLs([]string{test.proxy}, &Plan{Request: Request{AdvertiseClientURLs: []string{test.advertised}}}), ","); got != test.want {
 			t.Errorf("%s, advertised as %s: also listens on %q, want %q", test.proxy, test.advertised, got, test.want)
 		}
 	}
-	r := &Request{ListenPeerURLs: []string{"http://10.0.0.4:2380"}, AdvertiseClientURLs: []string{"https://m4.example:2379"}}
+	r := &Plan{Request: Request{ListenPeerURLs: []string{"http://10.0.0.4:2380"}, AdvertiseClientURLs: []string{"https://m4.example:2379"}}}
 	if got := moreClientURLs([]string{"http://localhost:2379"}, r); !slices.Equal(got, []string{"https://10.0.0.4:2379"}) {
 		t.Errorf("a name beside a proxy on localhost: also listens on %q", got)
 	}

@@ -79,7 +79,7 @@ func (p Plan) apply(r Request) Plan {
 
 	p.Hosts = p.Hosts.with(r.Hosts)
 	if !reflect.DeepEqual(p.Request, before) {
-		p.MoreClientURLs = moreClientURLs(splitList(p.ServiceSettings[listenClientURLsFlag]), &p.Request)
+		p.MoreClientURLs = moreClientURLs(splitList(p.ServiceSettings[listenClientURLsFlag]), &p)
 	}
 
 	p.Inherited = maps.Clone(p.Inherited)
@@ -133,13 +133,19 @@ func (p *Promoter) effectivePlan(plan Plan, hosts Hosts) Plan {
 			plan.AdvertiseClientURLs = now
 		}
 	}
-	plan.MoreClientURLs = moreClientURLs(p.ClientURLs, &plan.Request)
+	plan.MoreClientURLs = moreClientURLs(p.ClientURLs, &plan)
 	return plan
 }
 
 // restrict returns the plan with what this start has found out about who may connect to the member.
 func (p *Promoter) restrict(plan Plan, peerAddresses []string) Plan {
 	plan.PeerAddresses = peerAddresses
+	if plan.AvoidsWildcard && len(peerAddresses) > 0 { // clients may arrive there too
+		plan.MoreClientURLs = moreClientURLs(p.ClientURLs, &plan)
+	}
+	if len(plan.LoopbackNames) > 0 {
+		plan.LoopbackNames = loopbackNames(hostsFile)
+	}
 	return p.narrowPeerURLs(p.withAccess(plan))
 }
 

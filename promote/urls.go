@@ -1,6 +1,7 @@
 package promote
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"net/netip"
@@ -97,22 +98,29 @@ func listenURLs(advertised []string) []string {
 
 // moreClientURLs returns the URLs that the member must listen on in addition to the proxy's URLs,
 // which often only contain localhost. URLs of other machines, such as load balancers, are left out.
-func moreClientURLs(proxyURLs []string, r *Request) []string {
+func moreClientURLs(proxyURLs []string, plan *Plan) []string {
 	var urls []string
-	proxyURLs = r.Hosts.resolve(proxyURLs)
-	for _, raw := range r.AdvertiseClientURLs {
+	proxyURLs = plan.Hosts.resolve(proxyURLs)
+	for _, raw := range plan.AdvertiseClientURLs {
 		if scope(raw) == nowhere || anyCovers(proxyURLs, raw) {
 			continue
 		}
 
 		// If a name or a NAT leads to the peer port, it leads to the same address for clients. That
 		// address is also the best guess if etcd can't listen on all addresses.
-		isPeerHost := len(r.PeerURLs) == 1 && Host(r.PeerURLs[0]) == Host(raw)
-		switch external := r.Hosts[Host(raw)].External; {
-		case (isPeerHost || needsAddress(proxyURLs, raw)) && len(r.ListenPeerURLs) == 1 && scope(r.ListenPeerURLs[0]) == everywhere:
-			raw = withHost(raw, Host(r.ListenPeerURLs[0]))
+		isPeerHost := len(plan.PeerURLs) == 1 && Host(plan.PeerURLs[0]) == Host(raw)
+		switch external := plan.Hosts[Host(raw)].External; {
+		case (isPeerHost || needsAddress(proxyURLs, raw)) && len(plan.ListenPeerURLs) == 1 && scope(plan.ListenPeerURLs[0]) == everywhere:
+			raw = withHost(raw, Host(plan.ListenPeerURLs[0]))
 		case needsAddress(proxyURLs, raw) && external != "":
 			raw = withHost(raw, external)
+		case plan.AvoidsWildcard && needsAddress(proxyURLs, raw): // the name doesn't lead here, which the preflight explains
+			continue
+		case plan.AvoidsWildcard && hasName(raw):
+			for _, address := range plan.clientAddresses(Host(raw), isPeerHost) {
+				urls = append(urls, withHost(raw, address))
+			}
+			continue
 		case isElsewhere(raw):
 			continue
 		}
@@ -122,12 +130,26 @@ func moreClientURLs(proxyURLs []string, r *Request) []string {
 		}
 	}
 
-	for _, raw := range r.Hosts.resolve(r.AdvertiseClientURLs) { // for the clients on this machine
-		if r.Hosts.IsLoopbackAlias(raw) && !anyCovers(proxyURLs, raw) {
+	for _, raw := range plan.Hosts.resolve(plan.AdvertiseClientURLs) { // for the clients on this machine
+		if plan.Hosts.IsLoopbackAlias(raw) && !anyCovers(proxyURLs, raw) {
 			urls = append(urls, raw)
 		}
 	}
 	return listenURLs(urls)
+}
+
+// clientAddresses returns where clients arrive that use a name. If that is the name in the peer URL, or leads to a NAT or
+// a load balancer, they are expected where the other members arrive.
+func (p *Plan) clientAddresses(name string, isPeerHost bool) (addresses []string) {
+	if at, leadsHere := p.Hosts[name]; leadsHere && !isPeerHost {
+		return []string{cmp.Or(at.External, at.Local)}
+	}
+	for _, raw := range p.ListenPeerURLs {
+		if scope(raw) != nowhere {
+			addresses = append(addresses, Host(raw))
+		}
+	}
+	return member.AppendNew(addresses, p.PeerAddresses...)
 }
 
 // needsAddress reports whether an advertised URL has a name, and a port that the proxy only has open on

@@ -47,7 +47,19 @@ func (cmd *command) showPromotionPlan(preview *preflight.Preview) {
 	}
 	rows = append(rows, row("afterwards", "local clients use only "+plan.Name+", without failover"))
 
-	cmd.showRows(slices.Concat(machine, rows, cmd.settingsRows(preview)))
+	cmd.showRows(slices.Concat(machine, rows, defaultsRows(preview), cmd.settingsRows(preview)))
+}
+
+// defaultsRows says what the member ends because the operator has given it no value, and names the flags.
+func defaultsRows(preview *preflight.Preview) (rows []console.Definition) {
+	variables := variableMap(preview.Variables)
+	if variables[etcd.Variable("auto-compaction-retention")] == "" { // only the leader compacts, and no member reveals its setting
+		rows = append(rows, row("history", "auto-compaction ends while "+preview.Plan.Name+" leads, unless you add the others' value after --: --auto-compaction-retention=VALUE"))
+	}
+	if preview.ChecksHost {
+		rows = append(rows, row("HTTP names", "only this machine's, against web pages; see --host-whitelist"))
+	}
+	return rows
 }
 
 // isBrief reports whether the plan must share a screen with the steps.

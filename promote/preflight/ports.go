@@ -87,7 +87,11 @@ func (c *check) clientURL(raw string) {
 
 	scheme, port := promote.Scheme(raw), promote.Port(raw)
 	listeners := promote.Listeners(c.promoter.GRPCURLs(c.Plan), raw)
+	bad := slices.IndexFunc(c.badNames, func(bad *promote.NameError) bool { return bad.Name == promote.Host(raw) })
 	switch {
+	case len(listeners) == 0 && bad >= 0:
+		behindNAT := prose.F("behind a NAT or a load balancer, start the proxy with --listen-client-urls %s://0.0.0.0:%s", scheme, port)
+		c.refuseHere(c.badNames[bad].Hint()+"; but "+behindNAT, "%v, so etcd has no address at which to listen for clients", c.badNames[bad])
 	case len(listeners) == 0:
 		c.refuseHere(prose.F("use an address of this machine; behind a NAT, start the proxy with --listen-client-urls %s://0.0.0.0:%s", scheme, port),
 			"etcd wouldn't listen for %s: port %s would only be open at %s", raw, port, strings.Join(c.promoter.GRPCURLs(c.Plan), ","))
@@ -107,11 +111,6 @@ func (c *check) ports(ctx context.Context) {
 				continue // etcd reports this error when it starts
 			}
 			listener, err := new(net.ListenConfig).Listen(ctx, "tcp", u.Host)
-			if bad := c.badNameAt(u); err != nil && bad != nil {
-				behindNAT := prose.F("behind a NAT or a load balancer, start the proxy with --listen-client-urls %s", raw)
-				c.refuseHere(bad.Hint()+"; but "+behindNAT, "%v, so etcd has no address at which to listen for clients", bad)
-				continue
-			}
 			if err != nil {
 				hint := hint
 				if errors.Is(err, syscall.EADDRINUSE) && !slices.ContainsFunc(c.promoter.ClientURLs, func(own string) bool { return promote.Port(own) == u.Port() }) {
@@ -128,21 +127,6 @@ func (c *check) ports(ctx context.Context) {
 		return
 	}
 	try(c.promoter.MoreClientURLs(c.Plan), "advertise this machine's IP address, or add the URL to the proxy's --listen-client-urls")
-}
-
-// badNameAt returns the name for which etcd would listen on all addresses of a port that the proxy has, because the
-// name doesn't lead to this machine. Otherwise, it returns nil.
-func (c *check) badNameAt(listen *url.URL) *promote.NameError {
-	hasPort := func(raw string) bool { return promote.Port(raw) == listen.Port() }
-	if !net.ParseIP(listen.Hostname()).IsUnspecified() || !slices.ContainsFunc(c.promoter.ClientURLs, hasPort) {
-		return nil
-	}
-	for _, bad := range c.badNames {
-		if slices.ContainsFunc(c.Plan.AdvertiseClientURLs, func(raw string) bool { return hasPort(raw) && promote.Host(raw) == bad.Name }) {
-			return bad
-		}
-	}
-	return nil
 }
 
 // handOver checks that etcd can take the proxy's place.

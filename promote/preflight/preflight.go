@@ -43,6 +43,8 @@ type Preview struct {
 	MustBeEqual []string     `json:"must_be_equal,omitempty"`
 	Notes       []prose.Text `json:"notes,omitempty"` // what the operator should know, but is no reason to refuse
 
+	ChecksHost bool `json:"checks_host,omitempty"` // see promote.Promoter.ChecksHost
+
 	Busy      bool   `json:"busy,omitempty"`      // only another change or a member's start is in the way
 	Unchanged bool   `json:"unchanged,omitempty"` // what the request asks for is already the case
 	Etcdctl   string `json:"etcdctl,omitempty"`   // the beginning of a command that changes the members
@@ -207,6 +209,7 @@ func (c *check) promotion(ctx context.Context) error {
 		members = slices.DeleteFunc(members, func(m member.Member) bool { return m.ID == old.ID })
 	}
 	c.Variables = p.Variables(c.Plan, cluster.InitialCluster(members, r.Name, r.PeerURLs))
+	c.ChecksHost = p.ChecksHost(c.Plan)
 	c.Etcdctl = c.etcdctl().ForMembers()
 	if info, err := os.Stat(p.DataDir); err == nil {
 		c.Owner = datadir.UserName(int(info.Sys().(*syscall.Stat_t).Uid))
