@@ -86,7 +86,9 @@ func runEtcd() error {
 	calls := grpc.NewServer()
 	pb.RegisterMaintenanceServer(calls, fakeEtcd{peer: peer})
 	pb.RegisterKVServer(calls, fakeEtcd{})
-	server := newServer(calls, http.NewServeMux())
+	pages := http.NewServeMux()
+	pages.HandleFunc("GET /metrics", fakeEtcd{peer: peer}.serveMetrics)
+	server := newServer(calls, pages)
 	for _, listener := range listeners {
 		go server.Serve(listener)
 	}
@@ -152,6 +154,13 @@ func (e fakeEtcd) Status(context.Context, *pb.StatusRequest) (*pb.StatusResponse
 		fmt.Fscan(response.Body, &status.Leader)
 	}
 	return status, nil
+}
+
+func (e fakeEtcd) serveMetrics(w http.ResponseWriter, r *http.Request) {
+	fmt.Fprintln(w, "etcd_server_proposals_applied_total", raftIndex)
+	if status, _ := e.Status(r.Context(), nil); status.Leader == m3 {
+		fmt.Fprintln(w, "etcd_server_is_leader 1")
+	}
 }
 
 func (e fakeEtcd) MoveLeader(_ context.Context, r *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {

@@ -4,7 +4,7 @@
 // A journal in the data directory records each step, and determines the [Phase]. The table in phase.go
 // says what runs in each phase and what happens next. The steps are in promotion.go, undo.go and
 // demotion.go. Package preflight checks a plan first, promote/cluster changes the members, and
-// promote/etcd runs the child. restart.go has the steps of a leader's stop, and settings.go says which
+// promote/etcd runs the child. restart.go has the steps of a member's stop, and settings.go says which
 // value of a member's setting counts: the journal's or the service's.
 package promote
 

@@ -1,36 +1,53 @@
 package promote
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/discover/clock"
-	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote/cluster"
 	"etcdops/promote/etcd"
 )
 
-// prepareTimeout is how long each step that prepares the change of the leader may delay the stop.
-const prepareTimeout = 2 * time.Second
+const (
+	// prepareTimeout is how long each step that prepares the change of the leader may delay the stop.
+	prepareTimeout = 2 * time.Second
+	// requestGrace is how long open requests may take after a stopping etcd has closed their URL. etcd looks for ended
+	// requests after about 0.13, 0.26, 0.51 and 1 s (Shutdown in net/http), so a grace ends shortly before such a time.
+	requestGrace = 400 * time.Millisecond
+	// leaderGrace replaces requestGrace at a leader. Other machines' proxies hold their writes for only half a second,
+	// and would lose them in a later transfer of the leadership.
+	leaderGrace = 200 * time.Millisecond
+)
 
 // stopMember stops etcd because the process ends. On its own, a leader transfers its leadership when its last client
 // has left, a moment that other machines' proxies can't foresee. So stopMember requests the transfer just after etcd has
 // begun to stop, while those proxies hold their writes. With auth, the request needs a password, so etcd is simply stopped.
 func (p *Promoter) stopMember(ctx context.Context) error {
+	transfer := new(sync.Mutex)
+	if !p.leadsOthers(ctx) {
+		p.disconnectClients(p.etcd, requestGrace, transfer)
+		return p.etcd.Stop(ctx, stopGrace)
+	}
+
 	drain, next := p.prepareLeaderTransfer(ctx)
+	p.disconnectClients(p.etcd, leaderGrace, transfer)
 	if drain == nil {
 		return p.etcd.Stop(ctx, stopGrace)
 	}
+
 	stopped := make(chan error, 1)
 	go func() { stopped <- p.etcd.Stop(ctx, stopGrace) }()
-	if err := p.changeLeader(ctx, drain, next); err != nil {
+	if err := p.changeLeader(ctx, drain, next, transfer); err != nil {
 		p.Logger.Warn("etcd chooses the next leader itself", "error", err)
 	} else {
 		p.Logger.Info("another member is the leader", "member_id", next)
@@ -39,33 +56,37 @@ func (p *Promoter) stopMember(ctx context.Context) error {
 	return <-stopped
 }
 
+// disconnectClients keeps the coming stop from waiting for watches: see etcd.Process.DisconnectClients.
+func (p *Promoter) disconnectClients(process *etcd.Process, grace time.Duration, delay *sync.Mutex) {
+	if err := process.DisconnectClients(grace, delay); err != nil && process.IsRunning() {
+		p.Logger.Warn("etcd may wait for watches, which can't be ended", "error", err)
+	}
+}
+
+// leadsOthers reports whether this machine's member is the leader of other members. It asks for etcd's metrics, because
+// those need no login.
+func (p *Promoter) leadsOthers(ctx context.Context) bool {
+	others := cluster.ClientURLs(p.Follower.Last().Members, p.journal.MemberID)
+	if p.Phase() != PhaseMember || len(others) == 0 { // etcd is still starting, or is the only member
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
+	defer cancel()
+	page, _ := p.AskMetrics(ctx)
+	return bytes.Contains(page, []byte("\netcd_server_is_leader 1\n"))
+}
+
 // prepareLeaderTransfer chooses the next leader, and opens the drain that keeps etcd running during the transfer.
-// It returns nil if this machine's member isn't the leader, or if no other member can take over.
+// It returns nil if no other member can take over.
 func (p *Promoter) prepareLeaderTransfer(ctx context.Context) (*cluster.Drain, member.MemberID) {
-	if p.Phase() != PhaseMember || !p.etcd.IsRunning() {
-		return nil, 0
-	}
-	members := p.Follower.Last().Members
-	if len(cluster.ClientURLs(members, p.journal.MemberID)) == 0 { // etcd is still starting, or is the only member
-		return nil, 0
-	}
-
-	step := func() (context.Context, context.CancelFunc) { return context.WithTimeout(ctx, prepareTimeout) }
-	ask := func(own bool) *health.Verdict {
-		ctx, cancel := step()
-		defer cancel()
-		return p.judge(ctx, slices.DeleteFunc(slices.Clone(members), func(m member.Member) bool { return own && m.ID != p.journal.MemberID }))
-	}
-
 	p.cluster = p.connect(ctx, remote.Credentials{})
 	defer p.cluster.Close()
-	if row := ask(true).Members.ByID(p.journal.MemberID); row == nil || !row.Leader { // a follower waits for no other member
-		return nil, 0
-	}
+	asking, cancel := context.WithTimeout(ctx, prepareTimeout)
+	defer cancel()
 
-	for _, next := range ask(false).Reliable() {
+	for _, next := range p.judge(asking, p.Follower.Last().Members).Reliable() {
 		if next.ID != p.journal.MemberID {
-			opening, cancel := step()
+			opening, cancel := context.WithTimeout(ctx, prepareTimeout)
 			drain, err := p.cluster.OpenDrain(opening, p.watchedURLs())
 			cancel()
 			if err != nil {
@@ -88,12 +109,17 @@ func (p *Promoter) watchedURLs() []string {
 	return append(all[:1], advertised...)
 }
 
-func (p *Promoter) changeLeader(ctx context.Context, drain *cluster.Drain, next member.MemberID) error {
+// changeLeader waits until other machines' proxies have seen etcd stop, and then transfers the leadership. It locks
+// transfer for that second step, so that their open writes can complete, however far away the other members are.
+func (p *Promoter) changeLeader(ctx context.Context, drain *cluster.Drain, next member.MemberID, transfer *sync.Mutex) error {
 	ctx, cancel := p.whileEtcdRuns(ctx)
 	defer cancel(nil)
 	if err := drain.Wait(ctx, p.resetGateway()); err != nil {
 		return err
 	}
+
+	transfer.Lock()
+	defer transfer.Unlock()
 	if err := clock.Sleep(ctx, moveGrace); err != nil {
 		return err
 	}
@@ -133,6 +159,7 @@ func (p *Promoter) WithoutEtcd(work func(context.Context) error) error {
 func (p *Promoter) restartAround(ctx context.Context, work func(context.Context) error) error {
 	process := p.etcd
 	p.locked(func() { p.etcd = nil }) // so its exit doesn't end the process
+	p.disconnectClients(process, requestGrace, new(sync.Mutex))
 	err := process.Stop(ctx, etcd.DefaultGrace)
 	if err == nil {
 		err = work(ctx)

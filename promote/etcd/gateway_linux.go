@@ -1,54 +1,22 @@
 package etcd
 
 import (
-	"errors"
-	"fmt"
 	"net/netip"
 	"os"
 
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
-
-// filterVariable is set by a service whose system call filter allows pidfd_getfd, or refuses it with an error. Any
-// other filter may kill the process.
-const filterVariable = "ETCDOPS_PIDFD_GETFD"
 
 // ResetGateway closes the connections that etcd has to itself. Its JSON gateway is a gRPC client, so this ends all
 // open JSON calls; etcd has no request for that. If address isn't empty, only connections to that unix socket or
 // IP:PORT are closed. It needs Linux 5.6, and the permission to trace the process.
 func (p *Process) ResetGateway(address string) error {
-	if mode, err := unix.PrctlRetInt(unix.PR_GET_SECCOMP, 0, 0, 0, 0); (mode != 0 || err != nil) && os.Getenv(filterVariable) == "" {
-		return errors.New("this process has a system call filter, and " + filterVariable + " isn't set")
-	}
-
-	process, err := procfs.NewProc(p.Pid())
-	if err != nil {
-		return err
-	}
-	numbers, err := process.FileDescriptors()
-	if err != nil {
-		return err
-	}
-
 	own := ownConnections{pid: p.Pid(), address: address, seen: map[[2]netip.AddrPort]bool{}}
-	var failed error
-	err = p.cmd.Process.WithHandle(func(pidfd uintptr) {
-		for _, number := range numbers {
-			fd, err := unix.PidfdGetfd(int(pidfd), int(number), 0)
-			if errors.Is(err, unix.EBADF) { // etcd has just closed the descriptor
-				continue
-			} else if err != nil {
-				failed = fmt.Errorf("pidfd_getfd: %w", err)
-				return
-			}
-			if own.has(fd) {
-				_ = unix.Shutdown(fd, unix.SHUT_RDWR) // this fails if the other end was shut down first
-			}
-			_ = unix.Close(fd)
+	return p.eachDescriptor(func(fd int) {
+		if own.has(fd) {
+			_ = unix.Shutdown(fd, unix.SHUT_RDWR) // this fails if the other end was shut down first
 		}
 	})
-	return errors.Join(err, failed)
 }
 
 // ownConnections finds the connections that have both ends in one process.
