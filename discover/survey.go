@@ -41,7 +41,7 @@ func (f *Follower) SurveyCertificates(ctx context.Context, own member.MemberID, 
 		}
 		for _, clientURL := range m.OwnURLs(list.Members) {
 			all.Go(func() {
-				answer := config.surveyAt(ctx, clientURL, m.ServerName)
+				answer := config.surveyAt(ctx, clientURL, m.ServerName, own != 0)
 				mu.Lock()
 				defer mu.Unlock()
 				answers[clientURL] = max(answers[clientURL], answer) // members may share a URL
@@ -82,14 +82,16 @@ const (
 	asksForOne
 )
 
-func (c Config) surveyAt(ctx context.Context, clientURL, serverName string) urlAnswer {
+// surveyAt asks at one URL. A member has the data whether or not it trusts the certificate there. A proxy that doesn't
+// trust it lets nobody in, and has to report that problem instead.
+func (c Config) surveyAt(ctx context.Context, clientURL, serverName string, isMember bool) urlAnswer {
 	if !member.UsesTLS(clientURL) {
 		return asksForNone
 	}
 	dialer := c.Members.InteractiveDialer(serverName)
 	dialer.TLS.ClientSessionCache = nil // a member asks for no certificate in a resumed session
 	switch answer, _ := dialer.Get(ctx, clientURL, "/version"); {
-	case dialer.WantsCertificate(ctx, clientURL, answer):
+	case answer.WantsCertificate, isMember && dialer.WantsCertificate(ctx, clientURL, answer):
 		return asksForOne
 	case !answer.IsConnected:
 		return silent
