@@ -1,12 +1,14 @@
 package discover
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"time"
 
 	"etcdops/discover/access"
+	"etcdops/discover/choice"
 	"etcdops/discover/member"
 )
 
@@ -19,18 +21,14 @@ type Survey struct {
 	HasAnswer bool // something has answered, if only a learner or a fallback
 }
 
-// SurveyCertificates finds the cluster as a first Refresh does, and connects to the members, except the one with the ID
+// SurveyCertificates finds the cluster, and connects to the members, except the one with the ID
 // own, which may be 0. It returns early if isEnough accepts the answers so far. It needs no quorum, and changes nothing,
 // not even f.
 func (f *Follower) SurveyCertificates(ctx context.Context, own member.MemberID, isEnough func(Survey) bool) (survey Survey) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	config := f.Sources()
-	config.BootstrapWait = -1
-	once := NewFollower(config)
-	once.own.Store(f.own.Load())
-	once.StopWriting()
-	list, _ := once.Refresh(ctx) // without a list, there are no answers
+	list := firstList(ctx, config, f.own.Load()) // without a list, there are no answers
 
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -54,6 +52,33 @@ func (f *Follower) SurveyCertificates(ctx context.Context, own member.MemberID, 
 	}
 	all.Wait()
 	return survey
+}
+
+// firstList finds the cluster as a first Refresh does, which waits for silent members to choose the newest list. A member's
+// start must not wait for them, and knows its cluster, so any list from the members that it has joined will do.
+func firstList(ctx context.Context, config Config, own *ownMember) member.List {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	config.BootstrapWait = -1
+	once := NewFollower(config)
+	once.own.Store(own)
+	once.StopWriting()
+
+	own = cmp.Or(own, new(ownMember))
+	config.PeerTLS = cmp.Or(own.peerTLS, config.PeerTLS)
+	lists := make(chan member.List, 1+len(own.others))
+	go func() {
+		list, _ := once.Refresh(ctx)
+		lists <- list
+	}()
+	for _, peerURL := range own.others {
+		go func() {
+			if answer := (asker{config: config}).askOne(ctx, choice.Target{URL: peerURL}); answer.Err == nil && answer.ClusterID == config.ClusterID {
+				lists <- member.List{Members: answer.Members}
+			}
+		}()
+	}
+	return <-lists
 }
 
 // sumUp returns the survey for the answers at each URL so far.
