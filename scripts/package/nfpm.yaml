@@ -23,6 +23,10 @@ contents:
   - {src: environment, dst: /usr/share/etcdops/environment, packager: deb}
   # Without a conffile in it, dpkg would delete /etc/etcdops before a purge if that is empty or a symbolic link.
   - {src: empty, dst: /etc/etcdops/.keep, type: config, packager: deb}
+  # Never change this file, or dpkg asks those who have edited it. The name avoids an administrator's own etcdops.conf.
+  - {src: needrestart.conf, dst: /etc/needrestart/conf.d/etcdops-package.conf, type: config|noreplace}
+  - {dst: /etc/needrestart, packager: rpm, type: dir}
+  - {dst: /etc/needrestart/conf.d, packager: rpm, type: dir}
   - {src: completion.bash, dst: /usr/share/bash-completion/completions/etcdops}
   - {src: completion.zsh, dst: /usr/share/zsh/vendor-completions/_etcdops, packager: deb}
   - {src: completion.zsh, dst: /usr/share/zsh/site-functions/_etcdops, packager: rpm}
