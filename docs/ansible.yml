@@ -8,16 +8,19 @@
   serial: [1, 25%]
   any_errors_fatal: true
   vars:
-    # Checks the config file that follows it, with the service's user, directory, umask and variables. That
-    # user can't open Ansible's temporary files, so it gets the text through a pipe of its own.
-    etcdops_check: bash -c {{ etcdops_check_script | quote }}
-    etcdops_check_script: |
-      cd /etc/etcdops || exit
+    # Checks the new files in the directory $0, with the service's user, directory, umask and variables. It runs in
+    # a mount namespace of its own, where these files have their final paths.
+    etcdops_check: |
+      shopt -s nullglob dotglob
+      cp -a /etc/etcdops/. "$0/all" &&
+        cp -a --remove-destination "$0/proxy.yaml" "$0"/tls/* "$0/all" &&
+        mount --bind "$0/all" /etc/etcdops &&
+        cd /etc/etcdops || exit
       while read line; do # without -r, it joins continued lines, as systemd does
         case $line in ETCD_*=*) export "$line" ;; esac
       done < <(systemctl show etcdops --value --property Environment | xargs -n 1; cat /etc/default/etcdops 2>/dev/null; echo)
-      runuser -u etcdops -- sh -c 'umask 077; cat | etcdops proxy discover --check --config-file /dev/stdin' <"$0" && exit
-      echo >&2 "The check failed, so the playbook doesn't restart the service." \
+      runuser -u etcdops -- sh -c 'umask 077; etcdops proxy discover --check --config-file /etc/etcdops/proxy.yaml' && exit
+      echo >&2 "The check failed, so the config and the TLS files on this machine are unchanged, and the playbook doesn't restart the service." \
         "If the cluster requires certificates and a client URL here checks none, the next restart or boot needs one of these:" \
         "client certificates, a unix socket, or open-to in the config (ETCD_OPEN_TO in /etc/default/etcdops)." \
         "See /usr/share/doc/etcdops/docs/upgrading.md."
@@ -38,7 +41,7 @@
         deb: /var/cache/etcdops.deb
       when: not (ansible_check_mode and etcdops_deb is changed)
 
-    - name: Copy the certificates and keys
+    - name: Find the certificates and keys that must change
       ansible.builtin.copy:
         src: "{{ item }}"
         dest: /etc/etcdops/
@@ -46,7 +49,58 @@
         group: etcdops
         mode: "0640"
       loop: "{{ etcdops_tls_files | default([]) }}"
+      register: etcdops_tls
+      check_mode: true
       diff: false
+
+    # A running proxy or member loads changed TLS files at once, so they must pass the check before they get there.
+    - name: Check the new files
+      when: not ansible_check_mode
+      diff: false
+      block:
+        - name: Make a directory for the new files
+          ansible.builtin.tempfile:
+            state: directory
+            path: /etc
+            prefix: etcdops-new.
+          register: etcdops_new
+          changed_when: false
+
+        - name: Put the config there
+          ansible.builtin.template:
+            src: "{{ etcdops_config }}"
+            dest: "{{ etcdops_new.path }}/proxy.yaml"
+            owner: root
+            group: etcdops
+            mode: "0640"
+          changed_when: false
+
+        - name: Put the certificates and keys there
+          ansible.builtin.copy:
+            src: "{{ item }}"
+            dest: "{{ etcdops_new.path }}/tls/"
+            owner: root
+            group: etcdops
+            mode: "0640"
+          loop: "{{ etcdops_tls.results | select('changed') | map(attribute='item') | list }}"
+          changed_when: false
+
+        - name: Check the config, the certificates and the program together
+          ansible.builtin.command:
+            argv: [unshare, --mount, bash, -c, "{{ etcdops_check }}", "{{ etcdops_new.path }}"]
+          changed_when: false
+
+        # One command moves them all, because etcd can't use a new certificate with the old key.
+        - name: Install the certificates and keys
+          ansible.builtin.command: find {{ etcdops_new.path }}/tls -mindepth 1 -maxdepth 1 -exec mv -t /etc/etcdops {} +
+          when: etcdops_tls is changed
+      always:
+        - name: Delete the directory for the new files
+          ansible.builtin.file:
+            path: "{{ etcdops_new.path }}"
+            state: absent
+          changed_when: false
+          when: etcdops_new.path is defined
 
     - name: Write the config
       ansible.builtin.template:
@@ -55,14 +109,7 @@
         owner: root
         group: etcdops
         mode: "0640"
-        validate: "{{ etcdops_check }} %s"
       register: etcdops_file
-
-    - name: Check an unchanged config, whose certificates or program may be new
-      ansible.builtin.command:
-        cmd: "{{ etcdops_check }} /etc/etcdops/proxy.yaml"
-      changed_when: false
-      when: etcdops_file is not changed and not ansible_check_mode
 
     # Unlike a handler, "outdated" survives a failed run. "member" includes an unfinished promotion.
     - name: Inspect the service
