@@ -3,6 +3,7 @@ package promote
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"etcdops/discover"
@@ -44,6 +45,20 @@ func (p *Promoter) closedURLs(plan *Plan) []string {
 // ForbiddenHint says how to serve the clients of the ForbiddenURLs.
 func (p *Promoter) ForbiddenHint(plan *Plan) prose.Text {
 	forbidden, settings := p.ForbiddenURLs(plan), p.givenSettings(plan)
+
+	// Other machines use a member's https URLs. Neither a socket nor --open-to is the way to open those again.
+	if p.Phase().IsMember() && settings["cert-file"] != "" && slices.ContainsFunc(p.closedURLs(plan), IsSecure) {
+		plain := slices.DeleteFunc(forbidden, IsSecure)
+		if len(plain) == 0 {
+			return access.MemberCAStep
+		}
+		return prose.F("%s; for %s, %s", access.MemberCAStep, strings.Join(plain, " and "), hintFor(plan, settings, plain))
+	}
+	return hintFor(plan, settings, forbidden)
+}
+
+// hintFor returns the hint for some of the ForbiddenURLs. settings are the given ones.
+func hintFor(plan *Plan, settings map[string]string, forbidden []string) prose.Text {
 	hint := access.Hint(forbidden...)
 	if !plan.Binary.SharesPorts() { // etcd 3.4 wouldn't start with a socket's path
 		hint = access.HintWithoutSocket(forbidden...)

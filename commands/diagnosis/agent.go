@@ -60,7 +60,10 @@ func (a *Agent) judgeOpenURLs(answers *lookup.Status, own *health.Own) {
 		a.FirstToAsk = asking
 	case slices.ContainsFunc(asking, func(m health.Row) bool { return m.ID != own.ID }):
 		// That has begun after the member's start, so its etcd still serves the URLs that the next start closes.
-		a.Ready, st.RefusedHint = false, "restart the member to close that URL; to serve its clients, first see docs/security.md"
+		a.Ready, st.RefusedHint = false, "restart the member to close what is open; to serve its clients, first see docs/security.md"
+		if slices.ContainsFunc(forbidden, promote.IsSecure) {
+			st.RefusedHint = access.MemberCAStep + "; then " + st.RefusedHint
+		}
 		st.NotReady = append(st.NotReady, prose.F("%s, so anybody who can connect there gets in", access.Problem(forbidden...)))
 	}
 }

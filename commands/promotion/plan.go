@@ -57,7 +57,7 @@ func defaultsRows(preview *preflight.Preview) (rows []console.Definition) {
 		rows = append(rows, row("history", "auto-compaction ends while "+preview.Plan.Name+" leads, unless you add the others' value after --: --auto-compaction-retention=VALUE"))
 	}
 	if preview.ChecksHost {
-		rows = append(rows, row("HTTP names", "only this machine's, against web pages; see --host-whitelist"))
+		rows = append(rows, row("host names", "against DNS rebinding, the http URL only answers to localhost and its aliases; for other names, add after --: --host-whitelist=NAMES"))
 	}
 	return rows
 }

@@ -108,6 +108,9 @@ func Hint(forbidden ...string) prose.Text {
 	return hint(", use a unix socket (unix:///PATH there, with --unix-socket-mode 0600),", forbidden)
 }
 
+// MemberCAStep makes a promoted member require certificates at its https URLs, which its start otherwise closes.
+const MemberCAStep prose.Text = "to keep the https URLs for clients with a certificate, name their CA: `etcdops proxy promote --update -- --trusted-ca-file=FILE`"
+
 // HintWithoutSocket is the Hint for a member that can't listen on a unix socket.
 func HintWithoutSocket(forbidden ...string) prose.Text { return hint(",", forbidden) }
 
