@@ -21,14 +21,14 @@ type Survey struct {
 	HasAnswer bool // something has answered, if only a learner or a fallback
 }
 
-// SurveyCertificates finds the cluster, and connects to the members, except the one with the ID
-// own, which may be 0. It returns early if isEnough accepts the answers so far. It needs no quorum, and changes nothing,
-// not even f.
-func (f *Follower) SurveyCertificates(ctx context.Context, own member.MemberID, isEnough func(Survey) bool) (survey Survey) {
+// SurveyCertificates finds the cluster, and connects to the members. It returns early if isEnough accepts the answers so
+// far. It needs no quorum, and changes nothing, not even f. A member passes its own ID, which isn't asked, and the peer URLs
+// that it knows. A proxy passes neither.
+func (f *Follower) SurveyCertificates(ctx context.Context, own member.MemberID, peerURLs []string, isEnough func(Survey) bool) (survey Survey) {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	config := f.Sources()
-	list := firstList(ctx, config, f.own.Load()) // without a list, there are no answers
+	list := firstList(ctx, config, f.own.Load(), peerURLs) // without a list, there are no answers
 
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -55,30 +55,38 @@ func (f *Follower) SurveyCertificates(ctx context.Context, own member.MemberID, 
 }
 
 // firstList finds the cluster as a first Refresh does, which waits for silent members to choose the newest list. A member's
-// start must not wait for them, and knows its cluster, so any list from the members that it has joined will do.
-func firstList(ctx context.Context, config Config, own *ownMember) member.List {
+// start must not wait for them, and knows its cluster, so any list from one of its peers will do.
+func firstList(ctx context.Context, config Config, own *ownMember, peerURLs []string) member.List {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	config.BootstrapWait = -1
 	once := NewFollower(config)
 	once.own.Store(own)
 	once.StopWriting()
-
-	own = cmp.Or(own, new(ownMember))
-	config.PeerTLS = cmp.Or(own.peerTLS, config.PeerTLS)
-	lists := make(chan member.List, 1+len(own.others))
+	lists := make(chan member.List, 1+len(peerURLs))
 	go func() {
 		list, _ := once.Refresh(ctx)
 		lists <- list
 	}()
-	for _, peerURL := range own.others {
+
+	peers := asker{config: config}
+	peers.config.PeerTLS = cmp.Or(cmp.Or(own, new(ownMember)).peerTLS, config.PeerTLS)
+	for _, peerURL := range peerURLs {
 		go func() {
-			if answer := (asker{config: config}).askOne(ctx, choice.Target{URL: peerURL}); answer.Err == nil && answer.ClusterID == config.ClusterID {
-				lists <- member.List{Members: answer.Members}
+			answer := peers.askOne(ctx, choice.Target{URL: peerURL})
+			if answer.ClusterID != config.ClusterID {
+				answer.Members = nil
 			}
+			lists <- member.List{Members: answer.Members, Fallbacks: []member.Member{{ClientURLs: config.Endpoints}}}
 		}()
 	}
-	return <-lists
+
+	for range cap(lists) {
+		if list := <-lists; len(list.Members) > 0 {
+			return list
+		}
+	}
+	return member.List{}
 }
 
 // sumUp returns the survey for the answers at each URL so far.

@@ -42,7 +42,7 @@ func (p *Promoter) hostWhitelist(plan *Plan, settings map[string]string) string 
 			names = member.AppendNew(names, host)
 		}
 	}
-	return strings.Join(names, ",")
+	return strings.Join(names, ",") + "," // the empty name is for health checks without a Host, which no browser sends
 }
 
 // loopbackNames returns the names and addresses that lead to loopback without DNS, beginning with localhost. etcd compares

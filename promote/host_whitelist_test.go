@@ -10,15 +10,15 @@ import (
 )
 
 func TestHostWhitelist(t *testing.T) {
-	const local, own = "http://localhost:2379", "localhost,m4,peer.example"
+	const local, own = "http://localhost:2379", "localhost,m4,peer.example,"
 	for _, test := range []struct {
 		proxy, more, flags string
 		isStored           bool
 		want               string
 	}{
 		{proxy: local, more: "https://10.0.0.4:2379", want: own},
-		{proxy: "http://127.0.0.4:2379", want: "localhost,127.0.0.4,m4,peer.example"},
-		{proxy: local, flags: "--cors=http://etcd.example.org:2379,*", want: own + ",etcd.example.org"},
+		{proxy: "http://127.0.0.4:2379", want: "localhost,127.0.0.4,m4,peer.example,"},
+		{proxy: local, flags: "--cors=http://etcd.example.org:2379,*", want: own + "etcd.example.org,"},
 		{proxy: local, flags: "--host-whitelist=*", want: "*"},
 		{proxy: local, isStored: true},
 		{proxy: local, more: "http://10.0.0.4:2379"},

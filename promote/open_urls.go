@@ -8,7 +8,9 @@ import (
 
 	"etcdops/discover"
 	"etcdops/discover/access"
+	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/source"
 	"etcdops/promote/etcd"
 )
 
@@ -73,7 +75,8 @@ func hintFor(plan *Plan, settings map[string]string, forbidden []string) prose.T
 }
 
 // surveyGrace is how long a member's start waits for silent members after another one has answered. Its clients wait too.
-const surveyGrace = 300 * time.Millisecond
+// It is enough for a TLS handshake with a member on another continent.
+const surveyGrace = time.Second
 
 // surveyOthers asks the other members whether they require a certificate, if that decides about one of this member's URLs.
 func (p *Promoter) surveyOthers(ctx context.Context) {
@@ -84,16 +87,35 @@ func (p *Promoter) surveyOthers(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	wasRequired := j.stored.OthersRequireCertificates
-	survey := p.Follower.SurveyCertificates(ctx, j.MemberID, func(s discover.Survey) bool {
+	survey := p.Follower.SurveyCertificates(ctx, j.MemberID, p.knownPeerURLs(), func(s discover.Survey) bool {
 		if s.HasAnswer && (wasRequired == nil || !*wasRequired) { // otherwise, it takes all answers to open the URL again
 			time.AfterFunc(surveyGrace, cancel)
 		}
-		return s.IsAsked
+		return s.IsAsked || (s.Voters > 0 && s.Pending == 0)
 	})
 	p.locked(func() {
 		p.survey = &survey
 		p.readChanges()
 	})
+}
+
+// knownPeerURLs returns the members' peer URLs at the promotion, and at the last stop that has stored them.
+func (p *Promoter) knownPeerURLs() []string {
+	joined, _ := source.ParseInitialCluster(p.journal.InitialCluster) // the promotion has written it
+	return member.AppendNew(joined, p.journal.stored.LastPeerURLs...)
+}
+
+// storePeerURLs stores the members' peer URLs if the next start wouldn't know one of them. A member has no cluster file, and
+// the members that it has joined may all have been replaced.
+func (p *Promoter) storePeerURLs() {
+	if p.Phase() != PhaseMember {
+		return
+	}
+	plan := p.journal.stored
+	plan.LastPeerURLs = p.Follower.Last().PeerURLs
+	if len(without(plan.LastPeerURLs, p.knownPeerURLs())) > 0 {
+		p.locked(func() { _ = p.journal.store(plan) }) // if this fails, the next stop tries again
+	}
 }
 
 // othersRequire returns Plan.OthersRequireCertificates after a survey, which may be nil. Members that are down may be

@@ -65,7 +65,8 @@ type Plan struct {
 	ProposedFlags []string `json:"proposed_flags,omitempty"`
 	// OthersRequireCertificates reports whether another member asked for a client certificate when that was last seen. It is
 	// nil in a journal up to 1.3.0, unless it is true.
-	OthersRequireCertificates *bool `json:"others_require_certificates,omitempty"`
+	OthersRequireCertificates *bool    `json:"others_require_certificates,omitempty"`
+	LastPeerURLs              []string `json:"last_peer_urls,omitempty"` // see storePeerURLs
 	// ListenPeerURLsFrom is fromName or fromOperator, or "" if neither is known to apply: see peer_urls.go.
 	ListenPeerURLsFrom string `json:"listen_peer_urls_from,omitempty"`
 	// The next two fields are empty in a journal up to 2.0.0. Clients may reach such a member at any address, and by any name.

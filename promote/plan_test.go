@@ -89,11 +89,11 @@ func TestIsReachable(t *testing.T) {
 
 // A name in a client URL opens all addresses in a stored plan, but not in a new one.
 func TestListenURLsForNames(t *testing.T) {
-	hosts := Hosts{"m4": {"10.0.0.4", "10.0.0.4"}, "debian": {"127.0.1.1", "10.0.0.4"}, "alone": {"127.0.1.1", ""}, "front": {"10.1.0.4", "10.1.0.4"}}
+	hosts := Hosts{"m4": {"10.0.0.4", "10.0.0.4"}, "debian": {"127.0.1.1", "127.0.0.4"}, "alone": {"127.0.1.1", ""}, "moved": {"192.0.2.1", "192.0.2.1"}}
 	for _, test := range []struct{ peer, client, want string }{
 		{"m4", "m4:4001", "10.0.0.4:4001"},
-		{"10.0.0.4", "front:4001", "10.1.0.4:4001"},
-		{"10.0.0.4", "debian:4001", "10.0.0.4:4001,127.0.1.1:4001"},
+		{"10.0.0.4", "moved:4001", "10.0.0.4:4001"},
+		{"10.0.0.4", "debian:4001", "127.0.0.4:4001,127.0.1.1:4001"},
 		{"127.0.0.4", "alone:4001", "127.0.1.1:4001"},
 		{"10.0.0.4", "nat:4001", "10.0.0.4:4001"},
 		{"nat", "nat:4001", "10.0.0.4:4001"},

@@ -276,6 +276,7 @@ func (p *Promoter) Stop(ctx context.Context) error {
 	}
 
 	p.endDrain()
+	p.storePeerURLs()
 	if err := p.stopMember(ctx); err != nil {
 		return err
 	}

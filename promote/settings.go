@@ -140,7 +140,8 @@ func (p *Promoter) effectivePlan(plan Plan, hosts Hosts) Plan {
 // restrict returns the plan with what this start has found out about who may connect to the member.
 func (p *Promoter) restrict(plan Plan, peerAddresses []string) Plan {
 	plan.PeerAddresses = peerAddresses
-	if plan.AvoidsWildcard && len(peerAddresses) > 0 { // clients may arrive there too
+	arePeerAddressesKnown := len(peerAddresses) > 0 || !slices.ContainsFunc(plan.PeerURLs, hasName)
+	if plan.AvoidsWildcard && arePeerAddressesKnown && len(p.ClientURLs) > 0 { // the machine's addresses may have changed
 		plan.MoreClientURLs = moreClientURLs(p.ClientURLs, &plan)
 	}
 	if len(plan.LoopbackNames) > 0 {

@@ -117,7 +117,7 @@ func moreClientURLs(proxyURLs []string, plan *Plan) []string {
 		case plan.AvoidsWildcard && needsAddress(proxyURLs, raw): // the name doesn't lead here, which the preflight explains
 			continue
 		case plan.AvoidsWildcard && hasName(raw):
-			for _, address := range plan.clientAddresses(Host(raw), isPeerHost) {
+			for _, address := range plan.clientAddresses(raw, isPeerHost) {
 				urls = append(urls, withHost(raw, address))
 			}
 			continue
@@ -138,11 +138,13 @@ func moreClientURLs(proxyURLs []string, plan *Plan) []string {
 	return listenURLs(urls)
 }
 
-// clientAddresses returns where clients arrive that use a name. If that is the name in the peer URL, or leads to a NAT or
-// a load balancer, they are expected where the other members arrive.
-func (p *Plan) clientAddresses(name string, isPeerHost bool) (addresses []string) {
-	if at, leadsHere := p.Hosts[name]; leadsHere && !isPeerHost {
-		return []string{cmp.Or(at.External, at.Local)}
+// clientAddresses returns where the clients of a URL with a name arrive. If that is the name in the peer URL, or leads to a
+// NAT or a load balancer, they are expected where the other members arrive. So they are if a floating address has moved
+// away, because etcd wouldn't start with it, and the cluster needs its vote.
+func (p *Plan) clientAddresses(clientURL string, isPeerHost bool) (addresses []string) {
+	at := p.Hosts[Host(clientURL)]
+	if own := cmp.Or(at.External, at.Local); own != "" && !isPeerHost && !isElsewhere(withHost(clientURL, own)) {
+		return []string{own}
 	}
 	for _, raw := range p.ListenPeerURLs {
 		if scope(raw) != nowhere {

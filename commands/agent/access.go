@@ -36,7 +36,7 @@ func (a *agent) mayLendAt() []string {
 
 // survey asks the members until no further answer can change the verdict.
 func (a *agent) survey(ctx context.Context) discover.Survey {
-	return a.follower.SurveyCertificates(ctx, 0, func(s discover.Survey) bool {
+	return a.follower.SurveyCertificates(ctx, 0, nil, func(s discover.Survey) bool {
 		now := s.Verdict(a.conf.AllowClientCertCN)
 		s.IsAsked = true // a pending voter may be the first that asks
 		return now == access.Refused || s.Verdict(a.conf.AllowClientCertCN) == access.MostOpen
