@@ -139,8 +139,8 @@ func moreClientURLs(proxyURLs []string, plan *Plan) []string {
 }
 
 // clientAddresses returns where the clients of a URL with a name arrive. If that is the name in the peer URL, or leads to a
-// NAT or a load balancer, they are expected where the other members arrive. So they are if a floating address has moved
-// away, because etcd wouldn't start with it, and the cluster needs its vote.
+// NAT or a load balancer, they are expected where the other members arrive. The same applies after a floating address has
+// moved away: etcd wouldn't start with that address, and the cluster needs this member's vote.
 func (p *Plan) clientAddresses(clientURL string, isPeerHost bool) (addresses []string) {
 	at := p.Hosts[Host(clientURL)]
 	if own := cmp.Or(at.External, at.Local); own != "" && !isPeerHost && !isElsewhere(withHost(clientURL, own)) {

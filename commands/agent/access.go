@@ -37,9 +37,9 @@ func (a *agent) mayLendAt() []string {
 // survey asks the members until no further answer can change the verdict.
 func (a *agent) survey(ctx context.Context) discover.Survey {
 	return a.follower.SurveyCertificates(ctx, 0, nil, func(s discover.Survey) bool {
-		now := s.Verdict(a.conf.AllowClientCertCN)
-		s.IsAsked = true // a pending voter may be the first that asks
-		return now == access.Refused || s.Verdict(a.conf.AllowClientCertCN) == access.MostOpen
+		ifAsked := s.Answers
+		ifAsked.IsAsked = true // a pending voter may be the first that asks
+		return s.Verdict(a.conf.AllowClientCertCN) == access.Refused || ifAsked.Verdict(a.conf.AllowClientCertCN) == access.MostOpen
 	})
 }
 

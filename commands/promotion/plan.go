@@ -50,7 +50,7 @@ func (cmd *command) showPromotionPlan(preview *preflight.Preview) {
 	cmd.showRows(slices.Concat(machine, rows, defaultsRows(preview), cmd.settingsRows(preview)))
 }
 
-// defaultsRows says what the member ends because the operator has given it no value, and names the flags.
+// defaultsRows returns a row for each default that changes something for the cluster or its clients, with its flag.
 func defaultsRows(preview *preflight.Preview) (rows []console.Definition) {
 	variables := variableMap(preview.Variables)
 	if variables[etcd.Variable("auto-compaction-retention")] == "" { // only the leader compacts, and no member reveals its setting

@@ -1,7 +1,7 @@
 // Package access decides who may use a client URL in a cluster that requires client certificates. There, a proxy or a
 // promoted member must let nobody in whom the members would refuse, unless the operator says so with --open-to.
 //
-// Fill in a [Policy], and call [Policy.Forbidden]. [Answers.Verdict] says whether a proxy serves those URLs all the same.
+// Fill in a [Policy], and call [Policy.Forbidden]. [Answers.Verdict] decides whether a proxy still serves those URLs.
 // [Problem] and [Hint] put the result into words.
 package access
 
