@@ -44,6 +44,12 @@ func Verify(ctx context.Context, c *console.Console, path string) (*os.File, *st
 	return open(ctx, path, storage.VerifySnapshot)
 }
 
+// VerifyDatabase is like Verify for a member's own database, which has no checksum.
+func VerifyDatabase(ctx context.Context, c *console.Console, path string) (*os.File, *storage.Snapshot, error) {
+	defer c.Await("checking the file")()
+	return open(ctx, path, storage.ReadSnapshot)
+}
+
 // open is Verify with any of package storage's readers.
 func open(ctx context.Context, path string, read func(context.Context, *os.File) (*storage.Snapshot, error)) (*os.File, *storage.Snapshot, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
