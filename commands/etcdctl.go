@@ -43,12 +43,19 @@ Examples:
 	}
 }
 
-// runEtcdctl replaces this process with etcdctl.
+// runEtcdctl replaces this process with etcdctl, except for a restore.
 func runEtcdctl(ctx context.Context, env *Env, c *cli.Context) (err error) {
 	args, isWrapped := builtin.Unwrap(c.Args().Slice(), env.Environ)
 	line := cmdline.ParseEtcdctl(args, env.Environ)
 	if (env.LacksEtcdctl || isWrapped) && line.ReadsSnapshot() { // it would print its help, and exit with 0
+		if line.RestoresSnapshot() {
+			return console.UsageError("to restore the cluster, see `etcdops help restore`; to only write a data directory, use `etcdops etcdutl` with the same arguments",
+				"the built-in etcdctl only saves snapshots")
+		}
 		return console.UsageError("use `etcdops etcdutl` with the same arguments", "the built-in etcdctl only saves snapshots")
+	}
+	if line.RestoresSnapshot() && !isWrapped { // the wrapper's caller prints the note
+		return runRestore(ctx, env, builtin.Etcdctl, line.Args, line.Environ, func() {})
 	}
 	var flags []string
 	if line.NeedsCluster() && !isWrapped { // a wrapper has got the flags already

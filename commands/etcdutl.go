@@ -44,23 +44,26 @@ func runEtcdutl(ctx context.Context, env *Env, args []string) error {
 			return err
 		}
 		if call.Restores() {
-			return runRestore(ctx, env, args, backup.UndoFor(call))
+			return runRestore(ctx, env, builtin.Etcdutl, args, env.Environ, backup.UndoFor(call))
 		}
 	}
 	return execTool(env, builtin.Etcdutl, isWrapped, args, env.Environ)
 }
 
-// runRestore runs etcdutl as a child, so that this process can clean up after a failure.
-func runRestore(ctx context.Context, env *Env, args []string, undo func()) error {
-	program, _, err := builtin.Find(builtin.Etcdutl, false)
+// runRestore runs "snapshot restore" of etcdutl or etcdctl as a child, so that this process can clean up after a failure,
+// and has the last line after a success. The tools' own output reads as if the cluster had been restored, and from
+// 3.6 on, etcdctl only prints its help, and exits with 0.
+func runRestore(ctx context.Context, env *Env, tool string, args, environ []string, undo func()) error {
+	program, _, err := builtin.Find(tool, false)
 	if err != nil {
 		return err
 	}
 	child := exec.CommandContext(ctx, program, args...)
-	child.Args[0] = builtin.Etcdutl
-	child.Env = builtin.Mark(args, env.Environ)
+	child.Args[0] = tool
+	child.Env = builtin.Mark(args, environ)
 	child.Stdin, child.Stdout, child.Stderr = env.Stdin, env.Stdout, env.Stderr
 	if err = child.Run(); err == nil {
+		env.Notef("the cluster is unchanged, because \"snapshot restore\" can only write a data directory; to restore the cluster, see `etcdops help restore`")
 		return nil
 	}
 

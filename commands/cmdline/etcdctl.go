@@ -101,6 +101,9 @@ func (l *Etcdctl) ReadsSnapshot() bool {
 	return l.begins("snapshot status") || l.begins("snapshot restore")
 }
 
+// RestoresSnapshot reports whether the command is "snapshot restore", and doesn't just ask for its help.
+func (l *Etcdctl) RestoresSnapshot() bool { return !l.help && l.runs("snapshot", "restore") }
+
 // OnlyReads reports whether the command changes neither the cluster nor a file.
 func (l *Etcdctl) OnlyReads() bool {
 	return len(l.words) > 0 && (isIn("get watch endpoint", l.words[0]) || slices.Equal(l.words, []string{"member", "list"}))
