@@ -37,7 +37,7 @@ func TestHelp(t *testing.T) {
 		"behind an argument": {"group show a --help", []string{"Usage: etcdops group show [flags] [word...]"}, nil},
 		"between flags":      {"version -o json --help", []string{"Usage: etcdops version [flags]", "etcdops version -o json"}, nil},
 		"topic":              {"help no-quorum", []string{"Without a quorum\n\n", "\n1. Start ", "\n    etcdops proxy members\n", "etcdops help restore"}, []string{"demo"}},
-		"restore":            {"help restore", []string{" etcdutl snapshot restore ", " etcdops proxy accept-cluster "}, nil},
+		"restore":            {"help restore", []string{" member recover --snapshot ", " etcdops proxy accept-cluster "}, []string{"snapshot restore"}},
 		"exit codes":         {"help exit-codes", []string{"\n  0    success\n", "\n  130  stopped "}, []string{"|"}},
 		"topic after a flag": {"--help no-quorum --color never", []string{"Without a quorum\n\n"}, nil},
 		"help for a group":   {"help proxy", []string{"  promote "}, []string{"no-quorum"}},

@@ -171,7 +171,7 @@ func (a *adviser) ifLost(step, instead plan.Step) []console.Step {
 			opening = "If " + instead.Members.Names("or") + " was restored, or has lost its data, it"
 		}
 		return []console.Step{newStep(instead.Action, instead.Members,
-			prose.F("%s must join again with member remove and member add: see `etcdops help lost-data`", opening))}
+			prose.F("%s must join again with member remove and member add --learner: see `etcdops help lost-data`", opening))}
 	}
 
 	m := instead.Members[0]

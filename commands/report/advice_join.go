@@ -14,12 +14,12 @@ import (
 
 // unstarted is for members that are in the member list, but have never joined. Their etcd may exit at each start.
 func (a *adviser) unstarted(members health.Rows) words {
-	const ifItExits = "If etcd exits there, its log says why:"
 	switch {
 	case len(members.Where((*health.Row).IsOnlyAdded)) == 0:
-		return say(prose.F("Start etcd on %s, with the same %s or discovery token as the others. "+ifItExits, machines(members), a.setting("initial-cluster")), a.platform.Log)
+		return say(prose.F("Start etcd on %s, with the same %s or discovery token as the others. If etcd exits there, its log says why:", machines(members), a.setting("initial-cluster")), a.platform.Log)
 	case len(members.Voters()) == 0:
-		return say(prose.F("%sStart etcd for %s, unless a promotion is running there. "+ifItExits, a.takenName(), newMembers(members)), a.platform.Log)
+		return say(prose.F("%sStart etcd for %s, unless a promotion is running there. Once it runs, this command shows how to make it a voter. %s",
+			a.takenName(), newMembers(members), a.firstStart()))
 	}
 	return say(prose.F("%sStart etcd for %s. The quorum already counts it. %s", a.takenName(), newMembers(members), a.firstStart()))
 }
@@ -40,9 +40,17 @@ func (a *adviser) howToJoin(list []member.Member) prose.Text {
 	case a.platform.ManagesMembers():
 		return prose.F("add that node again %s.", a.platform.Join)
 	case list == nil:
-		return "stop that etcd, and let it join as a new member, with member remove and member add: see `etcdops help lost-data`"
+		return "stop that etcd, and let it join as a new member, with member remove and member add --learner: see `etcdops help lost-data`"
 	}
 	return "stop that etcd, move its data directory aside, and start it with " + a.joinSettings(list)
+}
+
+// asLearner ends a sentence about adding a member by hand. A new voter would count for the quorum before it runs.
+func (a *adviser) asLearner() prose.Text {
+	if a.platform.ManagesMembers() {
+		return ""
+	}
+	return ", as a learner (see `etcdops help lost-data`)"
 }
 
 // firstStart says what a member needs that is listed as added, but not started.

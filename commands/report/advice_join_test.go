@@ -30,3 +30,22 @@ func TestJoinFlagsKeepMembersApart(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestStepsAddLearners(t *testing.T) {
+	added := func(m *health.Row) { unreachable("")(m); m.Status, m.Name = member.Unstarted, "unstarted" }
+	for name, test := range map[string]struct {
+		last change
+		want string
+	}{
+		"lost data":        {stopped, "member add --learner"},
+		"local peer URL":   {func(m *health.Row) { added(m); m.PeerURLs = []string{"https://localhost:2380"} }, "as a learner"},
+		"refuses to vote":  {func(m *health.Row) { m.NotVoting, m.Version = true, "3.6.0" }, "as a learner"},
+		"learner to start": {func(m *health.Row) { added(m); learner(m) }, "how to make it a voter"},
+	} {
+		e := health.Evidence{Members: cluster(fine, fine, fine, test.last)}
+		got := fmt.Sprint(adviceFor(health.Judge(e), &control.Members{Evidence: e}, caller{}))
+		if !strings.Contains(got, test.want) {
+			t.Errorf("%s: %q is missing in %s", name, test.want, got)
+		}
+	}
+}

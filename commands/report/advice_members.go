@@ -182,9 +182,9 @@ func (a *adviser) memberList(s plan.Step) words {
 	case s.Action == health.Restart:
 		return say(prose.F("%s calls itself a learner, which etcd 3.4 and 3.5 also do by mistake after a snapshot.", m.Name))
 	case s.Cause == health.NotVoting:
-		return say(prose.F("etcd can't make %s a voter any more. Remove it, and add it again with an empty data directory:", m.Name), a.ctl.Member("remove", &m))
+		return say(prose.F("etcd can't make %s a voter any more. Remove it, and add it again with an empty data directory%s:", m.Name, a.asLearner()), a.ctl.Member("remove", &m))
 	case s.Action == health.Remove:
-		return say(prose.F("A member was added with the peer URL %s, which no other machine can use. Remove it, and add it with its own address:", listed), a.ctl.Member("remove", &m))
+		return say(prose.F("A member was added with the peer URL %s, which no other machine can use. Remove it, and add it with its own address%s:", listed, a.asLearner()), a.ctl.Member("remove", &m))
 	case s.Cause == health.Unstarted:
 		return a.unstarted(s.Members)
 	case s.Cause == health.LocalPeerURL:

@@ -130,7 +130,7 @@ func (a *adviser) besideEmpty(s plan.Step) words {
 		follow = prose.F("run `%s`, ", a.forProxy("accept-cluster", m.OtherClusterID.String()))
 	}
 	return say(prose.F("Keep the data of %s. The members of cluster %s were probably started without `member add`. "+
-		"To join them to %s, %sstop them, move their data directories away, and add one at a time: see `etcdops help lost-data`", machine(m), empty, m.Name, follow))
+		"To join them to %s, %sstop them, move their data directories away, and add one learner at a time: see `etcdops help lost-data`", machine(m), empty, m.Name, follow))
 }
 
 // inPlaceOf is for members at whose addresses another cluster answers, as after a restore on one member.
@@ -148,7 +148,7 @@ func (a *adviser) takeOtherData(s plan.Step) prose.Text {
 	m := s.Members[0]
 	opening := prose.F("Only if you want to keep the data of %s instead, and lose all writes that it lacks", machine(m))
 	if !m.Stray && !m.OtherClusterServed { // it may have no quorum before the others are restored, too
-		return opening + ", restore all members: see `etcdops help restore`"
+		return opening + ", restore the whole cluster: see `etcdops help restore`"
 	}
 
 	follow := "ask again"

@@ -65,7 +65,7 @@ func full(more change) change {
 }
 
 func TestFor(t *testing.T) {
-	const orRejoin = "\nIf only the data is gone or damaged, a start isn't enough. etcd must join again with member remove and member add: see etcdops help lost-data"
+	const orRejoin = "\nIf only the data is gone or damaged, a start isn't enough. etcd must join again with member remove and member add --learner: see etcdops help lost-data"
 	ahead := func(m *health.Row) { m.ClockOffset = 300 }
 	for name, test := range map[string]struct {
 		members health.Rows
