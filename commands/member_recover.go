@@ -20,8 +20,8 @@ func newMemberRecoverCommand(env *Env) *cli.Command {
 		Usage:    "make this machine's member a cluster of one",
 		Description: `For a cluster that has lost its quorum for good. Writes that this member lacks are lost, and the
 other members must stay off: see "etcdops help no-quorum". The command shows the plan, asks for
-confirmation, and keeps a copy of the data. With --snapshot, it restores a backup: see
-"etcdops help restore".
+confirmation, and keeps a copy of the data. With --snapshot, it restores a backup or, if the
+member's log is damaged, its own database: see "etcdops help restore".
 
 After an interruption, run it again. A promoted member needs no flags, and serves afterwards. If the
 member wasn't promoted, stop its etcd first, and start it afterwards. The TLS files are only used to
@@ -38,7 +38,7 @@ Examples:
 			&cli.BoolFlag{Name: "dry-run", Usage: "show the plan, but change nothing"},
 			cmdline.YesFlag(),
 			&cli.StringFlag{Name: "data-dir", Usage: "the member's data `DIR` (default: that of this machine's member)"},
-			&cli.StringFlag{Name: "wal-dir", Usage: "the `DIR` with a stopped member's log, if that is outside of the data directory"},
+			&cli.StringFlag{Name: "wal-dir", Usage: "the `DIR` with a stopped member's log; required if its etcd has this flag"},
 			&cli.StringFlag{Name: "etcd", Usage: "`FILE` to run as etcd, or \"embedded\" for the built-in etcd (default: a promoted member's, otherwise the etcd on PATH)"},
 			&cli.StringFlag{Name: config.FileFlag, Usage: "`FILE` with the member's etcd settings, if it is in no usual place"},
 			cmdline.OutputFlag(console.FormatJSON),

@@ -57,6 +57,7 @@ func (h *handlers) recoverMember(ctx context.Context, request control.RecoverReq
 		Snapshot: request.Snapshot, Settings: recovery.Settings{Own: state.Member(), Members: h.follower.Last().Members},
 	}
 	r.DataDir, r.WALDir = dataDir, state.Plan.WALDir
+	r.Settings.Quota = h.promoter.MemberSettings(state.Plan)[recovery.QuotaFlag]
 	checked := h.checkRecovery(ctx, r, state.MemberID)
 	plan := checked.Plan
 	if checked.Failure != nil || request.DryRun || plan.IsAlone() {

@@ -17,6 +17,7 @@ import (
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
 	"etcdops/promote"
+	"etcdops/promote/recovery"
 )
 
 const nameDataHint prose.Text = "name the member's data directory with --data-dir"
@@ -31,6 +32,7 @@ func (cmd *command) find(ctx context.Context) (localMember, error) {
 	dataDir := cmd.DataDir
 	if file != nil {
 		if dataDir = cmp.Or(cmd.Flags["data-dir"].Text, file.DataDir()); dataDir == "" {
+			cmd.showNeededSettings()
 			return nil, console.UsageError(nameDataHint, "%s names no data directory", file.Path)
 		}
 	}
@@ -61,8 +63,11 @@ func (cmd *command) find(ctx context.Context) (localMember, error) {
 	case cmd.snapshot != nil && file.Platform.Restore != "":
 		return nil, console.Fail(console.ExitRefused, fmt.Errorf("%s manages this member, and has its own way to restore a snapshot", file.Platform.Name), file.Platform.Restore)
 	case cmd.snapshot == nil && cmd.Flags["data-dir"].Text == "":
-		return nil, console.Fail(console.ExitRefused, fmt.Errorf("%s manages this member, and has its own way to recover it", file.Platform.Name),
-			prose.F("a recovery loses the writes that this member lacks; only if `etcdops members` advises one here, keep all other members off, and %s", file.Platform.Recover))
+		hint := prose.F("a recovery loses the writes that this member lacks; only if `etcdops members` advises one here, keep all other members off, and %s", file.Platform.Recover)
+		if file.Platform.Restore == "" { // its way needs a good log, and it has no other
+			hint += prose.F("; if the data is damaged, see what is left with: `etcdops member recover --dry-run --data-dir %s`", console.Quote(cmp.Or(file.DataDir(), "DIR")))
+		}
+		return nil, console.Fail(console.ExitRefused, fmt.Errorf("%s manages this member, and has its own way to recover it", file.Platform.Name), hint)
 	}
 
 	if dataDir == "" {
@@ -139,7 +144,8 @@ func (cmd *command) localFile(dataDir string) (*platform.Etcd, error) {
 	case unread != nil: // the unreadable file may describe the member that is meant
 		return nil, unread
 	case len(found) == 0 && cmd.snapshot != nil:
-		return nil, console.UsageError("name its etcd settings with --config-file, such as kubeadm's etcd.yaml, or a promoted member's directory with --data-dir",
+		cmd.showNeededSettings()
+		return nil, console.UsageError(recovery.SettingsHint+"; kubeadm's etcd.yaml works too; for a promoted member, add --data-dir",
 			"found no member's settings on this machine")
 	case len(found) == 0:
 		return nil, console.UsageError(nameDataHint, "found no member's data on this machine")

@@ -60,8 +60,9 @@ type localMember interface {
 type command struct {
 	lookup.Finder
 	Options
-	start prose.Text     // the sentence that tells the operator to start the member; "" if its agent starts it
-	file  *platform.Etcd // the settings of a stopped member; may be nil
+	start   prose.Text     // the sentence that tells the operator to start the member; "" if its agent starts it
+	file    *platform.Etcd // the settings of a stopped member; may be nil
+	dataDir string         // that of a stopped member, as an absolute path
 
 	snapshot *recovery.Snapshot // nil without --snapshot
 	content  io.Reader          // the snapshot's file
@@ -135,6 +136,9 @@ func (o *Options) check() error {
 func (cmd *command) finish(ctx context.Context, r *control.Recovery) error {
 	switch {
 	case r.Refusal != nil:
+		if r.Refusal.Code == recovery.NoSettings {
+			cmd.showNeededSettings()
+		}
 		return errors.Join(cmd.document(StateRefused, r), r.Failure)
 	case r.Failure != nil:
 		return r.Failure

@@ -18,6 +18,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/lookup"
 	"etcdops/commands/platform"
+	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/member"
 	"etcdops/promote"
@@ -194,6 +195,85 @@ func TestOwnerRefuses(t *testing.T) {
 	}
 }
 
+// A restore asks where the log is if the member has data without one, or if a unit may name another directory.
+func TestRestoreAsksForTheLog(t *testing.T) {
+	const (
+		variables = "ETCD_DATA_DIR=ROOT/a\nETCD_LISTEN_PEER_URLS=http://192.0.2.1:2380\n"
+		yaml      = "data-dir: ROOT/a\nlisten-peer-urls: http://192.0.2.1:2380\n"
+		pod       = "apiVersion: v1\nkind: Pod\nspec:\n  containers:\n  - name: etcd\n    image: etcd:3.5.0\n    command: [etcd, --data-dir=ROOT/a]\n"
+
+		env, yml, kubeadm = "etc/etcd.env", "etc/etcd/etcd.conf.yml", "etc/kubernetes/manifests/etcd.yaml"
+		unit              = "etc/systemd/system/etcd.service.d/override.conf"
+		database          = "a/member/snap/db"
+	)
+	type files = map[string]string
+	for name, test := range map[string]struct {
+		files files
+		flag  string // its value is the data directory, or the usual place of the log
+		asks  bool
+	}{
+		"no data":                       {files{env: variables, unit: "# --wal-dir=/wal\n"}, "", false},
+		"an empty database":             {files{env: variables, database: ""}, "", false},
+		"a database":                    {files{env: variables, database: "keys"}, "", true},
+		"a database and a config file":  {files{yml: yaml, database: "keys"}, "", true},
+		"a database and a manifest":     {files{kubeadm: pod, database: "keys"}, "", true},
+		"a database without settings":   {files{database: "keys"}, "data-dir", true},
+		"only a snapshot of raft":       {files{env: variables, "a/member/snap/1-1.snap": "members"}, "", true},
+		"the log's directory is empty":  {files{env: variables, database: "keys", "a/member/wal/0.tmp": ""}, "", true},
+		"the log is damaged":            {files{env: variables, database: "keys", "a/member/wal/0-0.wal": ""}, "", false},
+		"the log is said to be lost":    {files{env: variables, database: "keys"}, "wal-dir", false},
+		"the settings have a lost log":  {files{env: variables + "ETCD_WAL_DIR=ROOT/gone\n", database: "keys"}, "", false},
+		"the unit has the log":          {files{env: variables, unit: "ExecStart=etcd --wal-dir=/wal\n"}, "", true},
+		"the unit has it, no settings":  {files{unit: "Environment=ETCD_WAL_DIR=/wal\n"}, "data-dir", true},
+		"the unit isn't the pod's":      {files{kubeadm: pod, unit: "ExecStart=etcd --wal-dir=/wal\n"}, "", false},
+		"the unit has the data":         {files{env: variables, unit: "ExecStart=etcd --data-dir=/b\n"}, "", true},
+		"the unit has it, and the flag": {files{env: variables, unit: "ExecStart=etcd --data-dir=ROOT/a\n"}, "data-dir", false},
+	} {
+		root := t.TempDir()
+		must(t, os.Mkdir(filepath.Join(root, "a"), 0o700))
+		for path, text := range test.files {
+			writeFile(t, filepath.Join(root, path), strings.ReplaceAll(text, "ROOT", root))
+		}
+
+		cmd := newCommand(root)
+		cmd.snapshot = new(recovery.Snapshot)
+		value := config.Value{Text: filepath.Join(root, "a/member/wal"), Origin: discover.Origin{SetBy: discover.SetByFlag}}
+		if test.flag == "data-dir" {
+			value.Text = filepath.Join(root, "a")
+			cmd.DataDir = value.Text
+		}
+		cmd.Flags = config.Values{test.flag: value}
+
+		m, err := cmd.find(t.Context())
+		must(t, err)
+		r, err := m.check(t.Context())
+		must(t, err)
+		if asks := r.Refusal != nil && r.Refusal.Code == recovery.NoLog; asks != test.asks {
+			t.Errorf("%s: got %+v", name, r.Failure)
+		}
+	}
+}
+
+func TestMayBeFull(t *testing.T) {
+	for _, test := range []struct {
+		quota, size int64
+		alarms      []string
+		want        bool
+	}{
+		{0, 1e9, nil, false},
+		{0, 3e9, nil, true},
+		{0, 1e6, []string{"NOSPACE"}, true},
+		{8e9, 3e9, nil, false},
+		{8e9, 7.9e9, nil, true},
+		{-1, 9e9, []string{"NOSPACE"}, false},
+	} {
+		plan := &recovery.Plan{Quota: test.quota, Snapshot: &recovery.Snapshot{Snapshot: storage.Snapshot{Size: test.size, Alarms: test.alarms}}}
+		if mayBeFull(plan) != test.want {
+			t.Errorf("%+v: got the opposite", test)
+		}
+	}
+}
+
 // A restore also takes a member without data, but not one of a platform with its own restore.
 func TestFindForRestore(t *testing.T) {
 	const (
@@ -202,9 +282,6 @@ func TestFindForRestore(t *testing.T) {
 		pod     = "apiVersion: v1\nkind: Pod\nspec:\n  containers:\n  - name: etcd\n    command: [etcd, --data-dir=ROOT/gone]\n"
 		yml     = "etc/etcd/etcd.conf.yml"
 		kubeadm = "etc/kubernetes/manifests/etcd.yaml"
-
-		variables = "ETCD_DATA_DIR=ROOT/a\nETCD_LISTEN_PEER_URLS=http://192.0.2.1:2380\n"
-		unit      = "etc/systemd/system/etcd.service.d/override.conf"
 	)
 	for name, test := range map[string]struct {
 		files map[string]string
@@ -214,8 +291,6 @@ func TestFindForRestore(t *testing.T) {
 		"its owner is unknown":    {map[string]string{yml: ofGone}, "install -d"},
 		"a pod of another user":   {map[string]string{kubeadm: pod + "    securityContext: {runAsUser: 1000}\n"}, "install -d"},
 		"a package's empty file":  {map[string]string{"etc/default/etcd": "# ETCD_NAME=a\n"}, "--config-file"},
-		"the log is lost":         {map[string]string{"etc/etcd.env": variables, unit: "# --wal-dir=/wal\n"}, ""},
-		"the unit has the log":    {map[string]string{"etc/etcd.env": variables, unit: "ExecStart=etcd --wal-dir=/wal\n"}, "--wal-dir"},
 		"the manifest is missing": {nil, "--config-file"},
 		"k3s":                     {map[string]string{"var/lib/rancher/k3s/server/db/etcd/config": ofA}, "k3s server --cluster-reset --cluster-reset-restore-path"},
 		"RKE2":                    {map[string]string{"var/lib/rancher/rke2/server/db/etcd/config": ofA}, "rke2 server --cluster-reset --cluster-reset-restore-path"},

@@ -21,20 +21,33 @@ type running struct {
 }
 
 func (m *running) check(ctx context.Context) (*control.Recovery, error) {
+	if m.snapshot != nil && m.snapshot.NoChecksum { // the agent keeps starting etcd, which opens that file
+		return m.checkWithoutAgent(ctx, "the member's service is running, and uses its database")
+	}
 	r, err := m.agent.Client().Recover(ctx, control.RecoverRequest{Etcd: m.Etcd, DryRun: true, Snapshot: m.snapshot})
 	switch {
-	case errors.Is(err, control.ErrNoRestore) && m.DryRun: // this process can make the plan, too
-		stopped, err := m.openStopped(ctx, m.agent.DataDir, nil)
-		if err != nil {
-			return nil, err
-		}
-		return stopped.check(ctx)
 	case errors.Is(err, control.ErrNoRestore):
-		return control.MustStop(m.agent.DataDir, m.snapshot, err.Error()), nil
+		return m.checkWithoutAgent(ctx, err.Error())
 	case err != nil:
 		return nil, m.agent.Failure(ctx, err)
 	}
 	return r, nil
+}
+
+// checkWithoutAgent is for a restore that the agent can't do. This process makes the plan, in which the agent is an
+// obstacle, so nobody stops the service for a restore that is then refused.
+func (m *running) checkWithoutAgent(ctx context.Context, why string) (*control.Recovery, error) {
+	stopped, err := m.openStopped(ctx, m.agent.DataDir, nil)
+	if err != nil {
+		return nil, err
+	}
+	r, err := stopped.check(ctx)
+	if err != nil || r.Failure != nil {
+		return r, err
+	}
+	refused := control.MustStop(m.agent.DataDir, m.snapshot, why)
+	r.Plan.Obstacles = append(r.Plan.Obstacles, refused.Refusal)
+	return control.RecoveryOf(r.Plan, refused.Refusal), nil
 }
 
 func (m *running) recover(ctx context.Context) (*control.Recovery, error) {

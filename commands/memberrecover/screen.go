@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -14,7 +15,9 @@ import (
 	"etcdops/commands/platform"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/discover/prose"
 	"etcdops/promote/recovery"
+	"etcdops/promote/recovery/storage"
 )
 
 type planRows []console.Definition
@@ -41,6 +44,7 @@ func (cmd *command) showPlan(plan *recovery.Plan) {
 	if plan.LastIndex > 0 {
 		add("log", "ends at term %d, index %d", plan.LastTerm, plan.LastIndex)
 	}
+	add("log dir", "%s", cmd.describeLogDir(plan))
 	if plan.RaisesRevision {
 		add("revision", "raised and compacted, which ends all watches and the history")
 	}
@@ -67,12 +71,25 @@ func (cmd *command) showRestorePlan(plan *recovery.Plan) {
 	var rows planRows
 	s := plan.Snapshot
 	rows.add("snapshot", "%s", s.Path)
-	rows.add("content", "intact: revision %d, %s, %s", s.Revision, english.Plural(int(s.Keys), "key", ""), humanize.Bytes(uint64(s.Size)))
+	state := "intact"
+	if s.NoChecksum {
+		state = "readable"
+	}
+	rows.add("content", "%s: revision %d, %s, %s", state, s.Revision, english.Plural(int(s.Keys), "key", ""), humanize.Bytes(uint64(s.Size)))
+	if s.NoChecksum {
+		rows.add("risk", "the member's own database has no checksum, and may lack many writes; a backup with a higher revision is better")
+	}
+	if s.NoChecksum && len(plan.Removed) > 0 {
+		rows.add("instead", "%s", recovery.OthersFirst)
+	}
 	if plan.MembersDiffer && len(s.Members) > 0 {
 		rows.add("members", "the snapshot has other members than this cluster: %s", describe(s.Members))
 	}
 	if len(s.Alarms) > 0 {
 		rows.add("alarms", "the snapshot has %s, which the restore disarms", strings.Join(s.Alarms, " and "))
+	}
+	if mayBeFull(plan) {
+		rows.add("quota", "the snapshot may fill it; writes then fail until you run `etcdops defrag`")
 	}
 	if !s.Auth {
 		rows.add("auth", "off in the snapshot, and therefore afterwards")
@@ -82,7 +99,9 @@ func (cmd *command) showRestorePlan(plan *recovery.Plan) {
 	} else {
 		rows.add("data", "%s", plan.DataDir)
 	}
+	rows.add("log dir", "%s", cmd.describeLogDir(plan))
 	rows.add("lost", "%s", describeLoss(plan))
+	rows.add("locks", "locks and leader keys go back to their holders in the snapshot: first stop standbys, such as Patroni's replicas")
 	if plan.Backup != "" {
 		rows.add("copy", "%s (%s)", plan.Backup, humanize.Bytes(uint64(plan.BackupSize)))
 	}
@@ -99,8 +118,42 @@ func (cmd *command) showRestorePlan(plan *recovery.Plan) {
 		cmd.Sayf("A real run would refuse now: %s.", obstacle.Message)
 	}
 	if cmd.DryRun {
-		cmd.Sayf("%s The file is intact, and fits this member's etcd. Nothing was changed.", cmd.Err.Good.Sprint("✓"))
+		cmd.Sayf("%s The file is %s, and fits this member's etcd. Nothing was changed.", cmd.Err.Good.Sprint("✓"), state)
 	}
+}
+
+// describeLogDir names the log's directory. Only an agent knows for certain that etcd uses no other.
+func (cmd *command) describeLogDir(plan *recovery.Plan) string {
+	dir := storage.Paths{DataDir: plan.DataDir, WALDir: plan.WALDir}.WAL()
+	if cmd.start == "" {
+		return dir
+	}
+	return dir + "; if etcd has another --wal-dir, this command needs that flag too"
+}
+
+// These say when a database is full. etcd refuses a write that would exceed the quota, so the file may stay below it.
+const (
+	defaultQuota = 2 << 30 // DefaultQuotaBytes in server/storage/quota.go
+	fullShare    = 0.95
+)
+
+// mayBeFull reports whether the first writes after a restore may raise NOSPACE. The quota may be in settings that
+// weren't read, so that alarm in the snapshot counts too. A negative quota means no limit.
+func mayBeFull(plan *recovery.Plan) bool {
+	quota := cmp.Or(plan.Quota, defaultQuota)
+	return quota > 0 && (float64(plan.Snapshot.Size) >= fullShare*float64(quota) || slices.Contains(plan.Snapshot.Alarms, "NOSPACE"))
+}
+
+// showNeededSettings prints a file for --config-file, before a restore is refused for lack of one.
+func (cmd *command) showNeededSettings() {
+	if cmd.snapshot == nil || cmd.AsJSON {
+		return
+	}
+	cmd.Sayf("A restore needs these settings of etcd. If they are in a unit or a Compose file, save the lines below as a new file, and correct the values. " +
+		"The name and the URL are etcd's defaults. For a container, write the host's paths.\n")
+	// These lines must not be wrapped.
+	fmt.Fprintf(cmd.Stderr, "name: default\ndata-dir: %q\ninitial-advertise-peer-urls: %s\n# Only if etcd has a --wal-dir:\n# wal-dir: DIR\n\n",
+		cmp.Or(cmd.dataDir, "DIR"), platform.DefaultPeerURL)
 }
 
 // describeLoss says what a restore loses. The revisions only show the amount if the snapshot is of this data.
@@ -109,7 +162,7 @@ func describeLoss(plan *recovery.Plan) string {
 	if plan.MembersDiffer {
 		loss = "all that the snapshot lacks"
 	}
-	if plan.Revision > 0 {
+	if plan.Revision > 0 && !plan.Snapshot.NoChecksum {
 		loss += fmt.Sprintf(" (the data is at revision %d)", plan.Revision)
 	}
 	if health.MinorOf(cmp.Or(plan.Version, plan.Etcd.Version)) < health.MinorOf("3.6") { // later versions have no such keys
@@ -150,19 +203,30 @@ func (cmd *command) showResult(ctx context.Context, plan *recovery.Plan) {
 		cmd.Sayf("%s See what to do with: `etcdops members`", cmd.Err.Bad.Sprintf("Writes fail while the alarm %s is active.", alarm))
 	}
 	cmd.noteOldPeerURL(ctx, plan.Member)
-	cmd.Sayf("Restart the clients, and add members: see `etcdops help no-quorum`")
+	cmd.Sayf("Restart the clients. %s", cmd.howToAdd("`etcdops help no-quorum`"))
 }
 
 func (cmd *command) showRestoreSteps(ctx context.Context, plan *recovery.Plan) {
 	if cmd.start != "" {
 		cmd.Sayf("%s", cmd.start)
 	}
+	if mayBeFull(plan) {
+		cmd.Sayf("Before clients write, make room, with --user root if auth is enabled: `etcdops defrag --compact --allow-downtime`")
+	}
 	cmd.Sayf("On each machine with a proxy, run: `etcdops proxy accept-cluster %s`", plan.NewClusterID)
-	cmd.Sayf("Restart the programs that watch keys or log in.")
+	cmd.Sayf("Restart the programs that watch keys or log in. Start standbys only when the real leader has its lock again.")
 	cmd.noteOldPeerURL(ctx, plan.Member)
 	if len(plan.Removed) > 0 {
-		cmd.Sayf("Don't restore the other members, and keep them off, also after a boot. Let them join without their data: see step 6 of `etcdops help restore`")
+		cmd.Sayf("Don't restore the other members, and keep them off, also after a boot, until their data is moved away. %s", cmd.howToAdd("`etcdops help restore`"))
 	}
+}
+
+// howToAdd says how a cluster of one grows. A second voter would stop all writes until it runs, and a learner doesn't.
+func (cmd *command) howToAdd(guide prose.Text) prose.Text {
+	if cmd.file != nil && cmd.file.Platform.ManagesMembers() {
+		return "Add members " + cmd.file.Platform.Join
+	}
+	return prose.F("Add members one at a time, by promoting proxies or as learners. After `member add --learner`, end with the `member promote` that `etcdops members` prints: see %s", guide)
 }
 
 // noteOldPeerURL is for a member that was recovered at another address. A new member couldn't reach it, so adding one

@@ -47,6 +47,18 @@ func TestScreen(t *testing.T) {
 	d.DryRun = true
 	d.showPlan(plan)
 
+	screen.WriteString("\n--- a promoted member's own database, which fills the quota\n")
+	plan.MembersDiffer, plan.Snapshot.Alarms, plan.Obstacles, plan.Removed = false, nil, nil, plan.Removed[:1]
+	plan.Snapshot.Path, plan.Snapshot.NoChecksum, plan.Snapshot.Auth = "/var/lib/etcd/member/snap/db", true, true
+	plan.Quota, plan.WALDir = 280e6, "/wal"
+	d.DryRun, d.start = false, "Start the member's service as usual."
+	d.showPlan(plan)
+	d.showResult(t.Context(), plan)
+
+	screen.WriteString("\n--- without settings\n")
+	d.snapshot, d.dataDir = plan.Snapshot, "/srv/milvus/volumes/etcd"
+	d.showNeededSettings()
+
 	const path = "../../testdata/screens/recover.txt"
 	screentest.Compare(t, path, screen.String())
 }

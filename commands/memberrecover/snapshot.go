@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -25,7 +24,13 @@ import (
 
 // openSnapshot verifies the file of --snapshot. This comes first, because the data's owner usually can't read a backup.
 func (cmd *command) openSnapshot(ctx context.Context) (*os.File, error) {
-	file, content, err := backup.Verify(ctx, cmd.Console, cmd.Snapshot)
+	path, _ := filepath.Abs(cmd.Snapshot) // hints and the agent have other working directories
+	source := cmp.Or(keptCopy(path), cmd.Snapshot)
+	file, content, err := backup.Verify(ctx, cmd.Console, source)
+	noChecksum := errors.Is(err, storage.ErrNoChecksum)
+	if noChecksum { // the plan refuses it, unless it is the member's own database
+		file, content, err = backup.VerifyDatabase(ctx, cmd.Console, source)
+	}
 	if errors.As(err, new(storage.DamagedError)) {
 		refusal := &recovery.RefusedError{Code: recovery.Damaged, Problem: prose.Problem{Message: err.Error(), Hint: console.Hint(err)}}
 		return nil, cmd.finish(ctx, control.RecoveryOf(nil, refusal))
@@ -33,10 +38,19 @@ func (cmd *command) openSnapshot(ctx context.Context) (*os.File, error) {
 		return nil, err
 	}
 
-	path, _ := filepath.Abs(cmd.Snapshot) // hints and the agent have other working directories
-	cmd.snapshot = &recovery.Snapshot{Path: path, Snapshot: *content, Members: content.Members}
+	info, _ := file.Stat() // nil is no member's file
+	cmd.snapshot = &recovery.Snapshot{Path: path, Snapshot: *content, Members: content.Members, NoChecksum: noChecksum, File: info}
 	cmd.content = io.NewSectionReader(file, 0, content.Size)
 	return file, nil
+}
+
+// keptCopy returns the copy of a member's database that an interrupted restore has destroyed, or "" for any other file.
+func keptCopy(path string) string {
+	data := storage.Paths{DataDir: filepath.Join(path, "../../..")}
+	if old, isInterrupted := data.OldData(); isInterrupted && filepath.Dir(path) == data.Snap() {
+		return filepath.Join(old.Snap(), filepath.Base(path))
+	}
+	return ""
 }
 
 // The places of kubeadm's manifest while etcd runs, and while it is stopped.
@@ -52,7 +66,7 @@ func (cmd *command) addSettings(m *stopped, file *platform.Etcd) {
 	if advertised := file.AdvertisedPeerURLs(); len(advertised) > 0 {
 		own.PeerURLs = member.AppendNew(nil, advertised...)
 	}
-	m.Settings = recovery.Settings{Own: own, Members: membersIn(file.InitialCluster())}
+	m.Settings = recovery.Settings{Own: own, Members: membersIn(file.InitialCluster()), Quota: file.Quota()}
 	if cmd.Etcd == "" {
 		m.Settings.Image = etcd.Binary{Path: file.Image, Version: file.ImageVersion()}
 	}
@@ -100,19 +114,15 @@ func (m *stopped) ownersFile(file *platform.Etcd) (string, error) {
 	return parent, nil
 }
 
-// checkLogPlace refuses if the member has no log where a file of variables says, and flags may be the reason. etcd would
-// ignore a database in the wrong place, and replay a log in another place over the snapshot. file may be nil.
-func (cmd *command) checkLogPlace(m *stopped, file *platform.Etcd) error {
-	if file == nil || file.IsYAML || file.Image != "" || m.WALDir != "" || datadir.Exists(m.WAL()) {
-		return nil
+// unitWithDirectories returns a unit that may give etcd other directories than the restore has, or "". etcd would ignore
+// a database in the wrong place, and replay a log in another place over the snapshot. file may be nil.
+func (cmd *command) unitWithDirectories(file *platform.Etcd) string {
+	if file != nil && file.Image != "" { // no unit starts a pod's etcd
+		return ""
 	}
-	flags := platform.UnitWithDirectories(cmd.Root)
-	if file.Platform == nil && datadir.Exists(m.Database()) { // it is unknown what starts this etcd
-		flags = cmp.Or(flags, "etcd's command line")
+	unit := platform.UnitWith(cmd.Root, platform.WALDirSetting)
+	if file != nil && !file.IsYAML && !cmd.HasFlag("data-dir") { // a unit can override variables, but not a config file
+		unit = cmp.Or(unit, platform.UnitWith(cmd.Root, platform.DataDirSetting))
 	}
-	if flags == "" {
-		return nil
-	}
-	return console.Fail(console.ExitRefused, fmt.Errorf("there is no log in %s, and %s may name other directories", m.Shown, flags),
-		prose.F("add the member's --data-dir and --wal-dir; if only its log is lost, add `%s`", console.Quote("--wal-dir", m.WAL())))
+	return unit
 }

@@ -35,7 +35,7 @@ func (m *stopped) check(ctx context.Context) (*control.Recovery, error) {
 }
 
 func (m *stopped) recover(ctx context.Context) (*control.Recovery, error) {
-	if m.Snapshot != nil {
+	if m.Snapshot != nil && !m.Snapshot.NoChecksum {
 		if err := m.Receive(ctx, m.content); err != nil {
 			return control.RecoveryOf(&recovery.Plan{DataDir: m.Shown}, err), nil
 		}
@@ -61,7 +61,7 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 	if m.DataDir, err = filepath.Abs(dataDir); err == nil && m.WALDir != "" {
 		m.WALDir, err = filepath.Abs(m.WALDir)
 	}
-	m.Shown = m.DataDir
+	m.Shown, cmd.dataDir = m.DataDir, m.DataDir
 	if err != nil {
 		return nil, err
 	}
@@ -71,9 +71,8 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 		return nil, err
 	}
 	if m.Snapshot != nil {
-		if err := cmd.checkLogPlace(m, file); err != nil {
-			return nil, err
-		}
+		m.Settings.Unit = cmd.unitWithDirectories(file)
+		m.Settings.KnowsLog = m.WALDir != "" && !cmd.HasFlag("wal-dir", config.FileFlag) // nobody has typed it just now
 	}
 	if m.Inspector, err = cmd.inspector(ctx, file); err != nil {
 		return nil, err
@@ -166,7 +165,8 @@ func (cmd *command) addPromotion(m *stopped) error {
 	}
 	m.WALDir, m.Etcd, m.IsOwnEtcd = cmp.Or(m.WALDir, state.Plan.WALDir), cmp.Or(cmd.Etcd, state.Plan.EtcdPath()), cmd.Etcd == ""
 	if m.Snapshot != nil {
-		m.Settings = recovery.Settings{Own: state.Member(), Members: membersIn(state.InitialCluster)}
+		m.Settings = recovery.Settings{Own: state.Member(), Members: membersIn(state.InitialCluster), KnowsLog: !cmd.HasFlag("wal-dir")}
+		m.Settings.Quota = cmp.Or(etcd.FlagValues(state.Plan.EtcdFlags)[recovery.QuotaFlag], state.Plan.Inherited[recovery.QuotaFlag])
 		m.Settings.StopHint = prose.F("stop its service, and run: %s", m.Snapshot.Command(m.Shown))
 	}
 	cmd.start = "Start the member's service as usual."

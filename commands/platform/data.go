@@ -58,15 +58,21 @@ func ownerOf(path string) int {
 // WALDir returns the member's --wal-dir, or "".
 func (e *Etcd) WALDir() string { return e.values["wal-dir"].Text }
 
-// directorySetting matches a line of a unit that sets etcd's data directory or that of its log, as a flag or as a variable.
-var directorySetting = regexp.MustCompile(`(?im)^[^#;\n]*(data|wal)[-_]dir`)
+// Quota returns the member's --quota-backend-bytes, or "".
+func (e *Etcd) Quota() string { return e.values["quota-backend-bytes"].Text }
 
-// UnitWithDirectories returns the operator's file for etcd.service that sets such a directory, or "". root is as for Find.
-func UnitWithDirectories(root string) string {
+// These match a line of a unit that sets etcd's data directory or that of its log, as a flag or as a variable.
+var (
+	DataDirSetting = regexp.MustCompile(`(?im)^[^#;\n]*data[-_]dir`)
+	WALDirSetting  = regexp.MustCompile(`(?im)^[^#;\n]*wal[-_]dir`)
+)
+
+// UnitWith returns the operator's file for etcd.service that has a setting, or "". root is as for Find.
+func UnitWith(root string, setting *regexp.Regexp) string {
 	unit := filepath.Join(root, "/etc/systemd/system/etcd.service")
 	dropIns, _ := filepath.Glob(unit + ".d/*.conf")
 	for _, path := range append(dropIns, unit) {
-		if text, _ := userfile.ReadStored(path, userfile.TextLimit); directorySetting.Match(text) {
+		if text, _ := userfile.ReadStored(path, userfile.TextLimit); setting.Match(text) {
 			return path
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"slices"
 
@@ -41,6 +42,7 @@ type Plan struct {
 	Snapshot      *Snapshot        `json:"snapshot,omitempty"`
 	MembersDiffer bool             `json:"members_differ,omitempty"` // the snapshot has other members than this cluster
 	Revision      int64            `json:"data_revision,omitempty"`  // that of the old data; 0 if it is unknown
+	Quota         int64            `json:"quota,omitempty"`          // see Settings
 	Obstacles     []*RefusedError  `json:"obstacles,omitempty"`      // the refusals that aren't the snapshot's fault
 	NewClusterID  member.ClusterID `json:"new_cluster_id,omitempty"` // 0 until the restore is done
 }
@@ -107,7 +109,9 @@ func (r *Recovery) explainLock(err error) error {
 	case errors.Is(err, storage.ErrLocked):
 		return RefuseLocked(r.Shown)
 	case errors.Is(err, storage.ErrNoLog):
-		return refuse(NoLog, "if the member has a --wal-dir, add that flag; otherwise, "+otherDataHint, "there is no log in %s", cmp.Or(r.WALDir, r.Shown))
+		refusal := r.refuseData(NoLog, "there is no log in "+cmp.Or(r.WALDir, r.Shown))
+		refusal.Hint = "if the member has a --wal-dir, add that flag; if its log is lost: " + refusal.Hint
+		return refusal
 	}
 	return err
 }
@@ -125,7 +129,11 @@ const (
 func (r *Recovery) checkStopped(ctx context.Context) (*storage.Data, *Plan, error) {
 	data, err := storage.Read(r.Paths)
 	if err != nil {
-		return nil, nil, refuse(Damaged, cmp.Or(datadir.Hint(err, r.DataDir), otherDataHint), "the data in %s can't be used: %v", r.Shown, err)
+		refusal := r.refuseData(Damaged, fmt.Sprintf("the data in %s can't be used: %v", r.Shown, err))
+		if !errors.Is(err, fs.ErrNotExist) { // a missing file is damage, but other errors of the system may have a cure
+			refusal.Hint = cmp.Or(datadir.Hint(err, r.DataDir), refusal.Hint)
+		}
+		return nil, nil, refusal
 	}
 	plan := r.newPlan(data.ClusterID, data.ID, data.Members)
 	plan.Version, plan.Alarms = data.Version, data.Alarms

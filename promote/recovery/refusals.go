@@ -22,6 +22,7 @@ const (
 	EtcdRuns     Code = "etcd_runs"
 	Locked       Code = "locked"
 	NoLog        Code = "no_log"
+	HasLog       Code = "has_log"
 	Damaged      Code = "damaged"
 	NotMember    Code = "not_member"
 	HasQuorum    Code = "has_quorum"

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strconv"
 
 	"etcdops/discover/health"
 	"etcdops/discover/member"
@@ -18,11 +19,17 @@ import (
 	"etcdops/promote/recovery/storage"
 )
 
-// Snapshot is a file that storage.VerifySnapshot has accepted. The data's owner may be unable to read it.
+// Snapshot is a file that storage.VerifySnapshot has accepted or, with NoChecksum, storage.ReadSnapshot. The data's
+// owner may be unable to read it.
 type Snapshot struct {
 	Path string `json:"path"`
 	storage.Snapshot
 	Members []member.Member `json:"members"`
+
+	// NoChecksum means that the file is only restored if File is one of the stopped member's own databases. It needs no
+	// Receive, because it is taken from the copy of the old data.
+	NoChecksum bool        `json:"no_checksum,omitempty"`
+	File       fs.FileInfo `json:"-"`
 }
 
 // Is reports whether other, which may be nil, is the same snapshot.
@@ -44,7 +51,17 @@ type Settings struct {
 	Members  []member.Member
 	Image    etcd.Binary // the etcd of a container, which replaces Recovery.Etcd
 	StopHint prose.Text  // how to stop the member's etcd, and to continue
+	Quota    string      // the member's --quota-backend-bytes
+
+	KnowsLog bool   // the member's own settings say where its log is, so a missing log is lost
+	Unit     string // a file of systemd that may give etcd other directories
 }
+
+// QuotaFlag is the name of etcd's setting for Settings.Quota.
+const QuotaFlag = "quota-backend-bytes"
+
+// SettingsHint is for a restore that has too few Settings.
+const SettingsHint prose.Text = "name a file with etcd's name, data-dir, initial-advertise-peer-urls and any wal-dir: add `--config-file FILE`"
 
 // ownEtcd is what a check knows about the member's own etcd.
 type ownEtcd int
@@ -62,6 +79,9 @@ func (r *Recovery) CheckRestore(ctx context.Context) (*Plan, error) {
 
 // checkStoppedRestore creates nothing, so it only looks at the lock.
 func (r *Recovery) checkStoppedRestore(ctx context.Context) (*Plan, error) {
+	if err := r.checkLogPlace(); err != nil {
+		return nil, err
+	}
 	switch unlock, err := r.Lock(); {
 	case err == nil:
 		unlock()
@@ -75,27 +95,33 @@ func (r *Recovery) checkStoppedRestore(ctx context.Context) (*Plan, error) {
 
 // planRestore returns the plan. If that has obstacles, the error is the first one.
 func (r *Recovery) planRestore(ctx context.Context, state ownEtcd) (plan *Plan, err error) {
-	// After an interruption, the old data is only in its copy.
-	old, backup := r.Paths, BackupName(r.DataDir)
-	kept, isCopied := r.InterruptedRestore()
+	old, isCopied := r.OldData()
+	backup := BackupName(r.DataDir)
 	if isCopied {
-		old, backup = storage.Paths{DataDir: filepath.Join(r.DataDir, kept)}, kept
+		backup = filepath.Base(old.DataDir)
 	}
+	if r.Snapshot.NoChecksum {
+		if err := r.checkDatabase(old); err != nil {
+			return nil, err
+		}
+	}
+
 	data := storage.Salvage(old)
 	plan = chooseMembers(data.ID, data.Members, r.Settings, r.Snapshot)
 	plan.ClusterID, plan.Version, plan.Revision = data.ClusterID, data.Version, data.Revision
 	plan.DataDir, plan.WALDir, plan.Etcd, plan.RaisesRevision = r.Shown, r.WALDir, r.Settings.Image, true
+	plan.Quota, _ = strconv.ParseInt(r.Settings.Quota, 0, 64)
 	if plan.BackupSize = old.Size(); plan.BackupSize > 0 {
 		plan.Backup = filepath.Join(r.Shown, backup)
 	}
 	if len(plan.Member.PeerURLs) == 0 {
-		return nil, refuse(NoSettings, "name the file with its etcd settings with --config-file; or see `etcdops help restore`",
-			"neither data nor settings show the peer URL of the member in %s", r.Shown)
+		return nil, refuse(NoSettings, SettingsHint, "neither data nor settings show the peer URL of the member in %s", r.Shown)
 	}
 
 	if plan.Etcd.Version == "" {
 		if plan.Etcd, err = etcd.Find(ctx, r.Etcd); err != nil {
-			return nil, refuse(NoEtcd, etcd.FindHint(err, etcdHint("")), "%v", err)
+			hint := prose.F("%s; if that is in a container, check that it is %s or later, and add `--etcd embedded`", etcdHint(""), cmp.Or(r.Snapshot.Version, "3.5"))
+			return nil, refuse(NoEtcd, etcd.FindHint(err, hint), "%v", err)
 		}
 	}
 
@@ -120,7 +146,7 @@ func (r *Recovery) planRestore(ctx context.Context, state ownEtcd) (plan *Plan, 
 	if !isCopied {
 		missing += plan.BackupSize
 	}
-	if r.received == nil {
+	if r.received == nil && !r.Snapshot.NoChecksum {
 		missing += r.Snapshot.Size
 	}
 	err = r.checkSpace(missing, r.Snapshot.Size)
@@ -136,9 +162,12 @@ func (r *Recovery) askForRestore(ctx context.Context, plan *Plan) (own health.Ro
 	rows := r.inspect(ctx, append([]member.Member{plan.Member, {PeerURLs: plan.Member.PeerURLs}}, plan.Removed...))
 	own, peerPort, others := rows[0], rows[1], rows[2:]
 	if voters := runningVoters(own, others); len(voters) > 0 {
-		plan.Obstacles = append(plan.Obstacles, explainUnasked(voters, refuse(VoterRuns,
-			"a restore replaces the whole cluster, so stop etcd there first; to repair only this member, see `etcdops help lost-data`",
-			"etcd still runs on %s", voters.Names("and"))))
+		refusal := refuse(VoterRuns, "a restore replaces the whole cluster, so stop etcd there first; to repair only this member, see `etcdops help lost-data`",
+			"etcd still runs on %s", voters.Names("and"))
+		if r.Snapshot.NoChecksum { // a member that runs has a good log
+			refusal.Hint = OthersFirst + ": see `etcdops help no-quorum`"
+		}
+		plan.Obstacles = append(plan.Obstacles, explainUnasked(voters, refusal))
 	}
 	return own, peerPort.Runs()
 }
@@ -178,16 +207,22 @@ func (r *Recovery) restore(ctx context.Context) (*Plan, error) {
 	r.clean()
 	defer r.clean()
 
-	_, isCopied := r.InterruptedRestore()
+	old, isCopied := r.OldData()
+	copied := old
 	needsCopy := !isCopied && plan.Backup != ""
 	if needsCopy {
 		if err := r.copyData(ctx, plan, r.Paths); err != nil {
 			return plan, err
 		}
+		copied = storage.Paths{DataDir: filepath.Join(r.DataDir, tempBackup)}
 	}
 
 	r.Progress.Sayf("restoring %s", r.Snapshot.Path)
-	restored, err := r.Restore(fmt.Sprint("/dev/fd/", r.received.Fd()), plan.Member, max(plan.Revision, r.Snapshot.Revision))
+	file := fmt.Sprint("/dev/fd/", r.received.Fd())
+	if r.Snapshot.NoChecksum { // the copy was made under the lock, so no etcd has written to the file meanwhile
+		file = filepath.Join(copied.Snap(), filepath.Base(r.ownDatabase(old)))
+	}
+	restored, err := r.Restore(file, !r.Snapshot.NoChecksum, plan.Member, max(plan.Revision, r.Snapshot.Revision))
 	if err != nil {
 		return plan, fmt.Errorf("restore the snapshot: %w", err)
 	}

@@ -22,8 +22,13 @@ func (d *Data) CopyTo(ctx context.Context, dataDir string) error {
 
 // CopyTo is like Data.CopyTo for files that may be damaged, so it copies all databases.
 func (p Paths) CopyTo(ctx context.Context, dataDir string) error {
-	databases, _ := filesIn(p.Snap(), "db") // copyWith reports the error
-	return p.copyWith(ctx, dataDir, databases)
+	return p.copyWith(ctx, dataDir, p.Databases())
+}
+
+// Databases returns the files in Snap that may be databases. It ignores errors, which CopyTo reports.
+func (p Paths) Databases() []string {
+	paths, _ := filesIn(p.Snap(), "db")
+	return paths
 }
 
 func (p Paths) copyWith(ctx context.Context, dataDir string, databases []string) error {
@@ -43,10 +48,7 @@ func (p Paths) copyWith(ctx context.Context, dataDir string, databases []string)
 }
 
 // Size returns the most bytes that CopyTo writes. It needs no lock.
-func (p Paths) Size() int64 {
-	databases, _ := filesIn(p.Snap(), "db") // CopyTo reports the errors
-	return p.sizeWith(databases)
-}
+func (p Paths) Size() int64 { return p.sizeWith(p.Databases()) }
 
 // Size is like Paths.Size, but leaves out unused databases, such as that of an interrupted recovery.
 func (d *Data) Size() int64 { return d.sizeWith(slices.Compact([]string{d.Database(), d.db.path})) }

@@ -7,16 +7,20 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
 	"go.etcd.io/etcd/etcdutl/v3/snapshot"
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
+	"golang.org/x/sys/unix"
 
 	"etcdops/discover/member"
+	"etcdops/promote/etcd"
 )
 
 // LockForRestore is like Lock, but first creates what is missing. To etcd, an empty database is the same as none.
@@ -41,6 +45,7 @@ func Salvage(p Paths) *Data {
 	// The log and the database each have a member list, and one may be intact without the other.
 	d := &Data{Paths: p, db: new(database)}
 	ignoreDamage(func() {
+		d.ID, d.ClusterID, _ = etcd.ReadIDs(p.DataDir, p.WALDir) // they come first, and damage is usually at the end
 		if log, err := readLog(p); err == nil {
 			d.log, d.ID, d.ClusterID = log, member.MemberID(log.ids.GetNodeID()), member.ClusterID(log.ids.GetClusterID())
 			_ = d.readMembers()
@@ -55,6 +60,27 @@ func Salvage(p Paths) *Data {
 		}
 	})
 	return d
+}
+
+// databaseName matches etcd's own names: the database, and one from the leader that waits to replace it.
+var databaseName = regexp.MustCompile(`/([0-9a-f]{16}\.snap\.)?db$`)
+
+// OwnDatabases is like Databases, without files that somebody else has put there.
+func (p Paths) OwnDatabases() []string {
+	return slices.DeleteFunc(p.Databases(), func(path string) bool { return !databaseName.MatchString(path) })
+}
+
+// NewestDatabase returns the one of OwnDatabases with the highest revision, or "" if none can be read. It only reads a
+// few pages of each.
+func (p Paths) NewestDatabase() (newest string, revision int64) {
+	for _, path := range p.OwnDatabases() {
+		ignoreDamage(func() {
+			if db, err := readDatabase(path); err == nil && db.revision > revision {
+				newest, revision = path, db.revision
+			}
+		})
+	}
+	return newest, revision
 }
 
 // ignoreDamage calls read, and ends the panic with which etcd's libraries report a damaged file.
@@ -72,11 +98,11 @@ type Restored struct {
 }
 
 // Restore makes a cluster with new IDs from a snapshot file. Its revision is far above last. The caller must hold the lock.
-func (p Paths) Restore(file string, m member.Member, last int64) (*Restored, error) {
+func (p Paths) Restore(file string, hasChecksum bool, m member.Member, last int64) (*Restored, error) {
 	r := &Restored{Paths{DataDir: filepath.Join(p.Snap(), tempDir), WALDir: filepath.Join(p.WAL(), tempDir, "wal")}, p}
 	err := runEtcdutl(snapshot.RestoreConfig{
 		SnapshotPath: file, OutputDataDir: r.DataDir, OutputWALDir: r.WALDir, Name: m.Name, PeerURLs: m.PeerURLs,
-		InitialCluster: m.Name + "=" + strings.Join(m.PeerURLs, ","+m.Name+"="), InitialClusterToken: rand.Text(),
+		InitialCluster: m.Name + "=" + strings.Join(m.PeerURLs, ","+m.Name+"="), InitialClusterToken: rand.Text(), SkipHashCheck: !hasChecksum,
 	})
 	if err != nil {
 		return nil, err
@@ -141,17 +167,20 @@ func (r *Restored) Invalidate(backup string) error {
 	return errors.Join(err, file.Close())
 }
 
-// InterruptedRestore reports whether a restore has ended between Invalidate and ReplaceDatabase. If so, backup is the
-// name that Invalidate was given.
-func (p Paths) InterruptedRestore() (backup string, found bool) {
-	file, err := os.Open(p.Database())
+// OldData returns where the data from before a restore is. That is p, unless a restore has ended between Invalidate and
+// ReplaceDatabase: then only the copy is left.
+func (p Paths) OldData() (old Paths, isInterrupted bool) {
+	file, err := os.OpenFile(p.Database(), os.O_RDONLY|unix.O_NONBLOCK, 0) // doesn't block on a named pipe
 	if err != nil {
-		return "", false
+		return p, false
 	}
 	defer file.Close()
 	head, _ := io.ReadAll(io.LimitReader(file, 512))
 	line, _, _ := strings.Cut(string(head), "\n")
-	return strings.CutPrefix(line, invalidText)
+	if backup, found := strings.CutPrefix(line, invalidText); found {
+		return Paths{DataDir: filepath.Join(p.DataDir, filepath.Base(backup))}, true
+	}
+	return p, false
 }
 
 // ReplaceLog replaces the member's log and raft snapshots. It keeps the directories, which may be mount points.

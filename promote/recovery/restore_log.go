@@ -1,0 +1,91 @@
+package recovery
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"strings"
+
+	"etcdops/discover/datadir"
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+	"etcdops/discover/quote"
+	"etcdops/promote/etcd"
+	"etcdops/promote/recovery/storage"
+)
+
+// This file is about a member whose log is elsewhere, lost or damaged.
+
+// OthersFirst names the ways that lose fewer writes than a restore of a member's own database, the better one first.
+const OthersFirst prose.Text = "if the other voters have a quorum, see `etcdops help lost-data`; if another member has a good log, recover that one"
+
+// checkLogPlace refuses a restore if the member's log may be in another directory. etcd would replay that log over the
+// snapshot, and serve the old keys.
+func (r *Recovery) checkLogPlace() error {
+	isMissing := errors.Is(etcd.FindLog(r.DataDir, r.WALDir), fs.ErrNotExist) // the lock reports other errors
+	_, isInterrupted := r.OldData()
+	usual := storage.Paths{DataDir: r.Shown}.WAL()
+	hint := prose.F("give this command etcd's --wal-dir; if etcd has none, and its log is lost, add `%s`", quote.Shell("--wal-dir", usual))
+
+	switch {
+	case !isMissing, r.Settings.KnowsLog, r.WALDir == usual:
+		return nil
+	case isInterrupted && datadir.Exists(r.WAL()): // that restore has deleted the log
+		return nil
+	case r.WALDir != "" && r.Size() > 0 && !datadir.Exists(r.WALDir): // probably a typing mistake
+		return refuse(NoLog, "correct --wal-dir; if it is right, and the log is lost, create that directory for etcd's user", "there is no directory %s", r.WALDir)
+	case r.WALDir != "":
+		return nil
+	case r.Settings.Unit != "":
+		return refuse(NoLog, "check --data-dir, and "+hint, "there is no log in %s, and %s may name other directories", r.Shown, r.Settings.Unit)
+	case r.Size() > 0:
+		return refuse(NoLog, hint, "%s has a member's data but no log, so its etcd may have a --wal-dir", r.Shown)
+	}
+	return nil
+}
+
+// refuseData returns the refusal of a recovery whose log is missing or doesn't fit. It names the database that can be
+// restored instead, if there is one.
+func (r *Recovery) refuseData(code Code, problem string) *RefusedError {
+	database, revision := r.NewestDatabase()
+	if database == "" {
+		return refuse(code, otherDataHint, "%s", problem)
+	}
+
+	database = strings.Replace(database, r.DataDir, r.Shown, 1)
+	flags := []string{"--snapshot", database}
+	if code == NoLog && r.WALDir == "" { // see checkLogPlace
+		flags = append(flags, "--wal-dir", storage.Paths{DataDir: r.Shown}.WAL())
+	}
+	hint := prose.F("restore a backup with a higher revision (see `etcdops help restore`), or else that database: add `%s`", quote.Shell(flags...))
+	if len(merge(storage.Salvage(r.Paths).Members)) != 1 {
+		hint = OthersFirst + "; otherwise, " + hint
+	}
+	return refuse(code, hint, "%s; the database %s is readable, at revision %d", problem, database, revision)
+}
+
+// checkDatabase refuses a file without a checksum, unless it is a database of this member, whose log is of no use.
+// old is where the member's old data is.
+func (r *Recovery) checkDatabase(old storage.Paths) error {
+	if r.ownDatabase(old) == "" {
+		return refuse(Damaged, "use another backup; without a checksum, only this member's own member/snap/db can be restored",
+			"%s %v", r.Snapshot.Path, storage.ErrNoChecksum)
+	}
+	// After an interruption, the database can't be read.
+	if data, err := storage.Read(r.Paths); err == nil && member.HasID(data.Members, data.ID) {
+		hint := prose.F("start its etcd; if the cluster has lost its quorum for good, run this command without --snapshot; only if neither works, move the files out of %s",
+			storage.Paths{DataDir: r.Shown, WALDir: r.WALDir}.WAL())
+		return refuse(HasLog, hint, "the log of the member in %s is intact, and may have writes that its database lacks", r.Shown)
+	}
+	return nil
+}
+
+// ownDatabase returns the database in old that is the file to restore, or "".
+func (r *Recovery) ownDatabase(old storage.Paths) string {
+	for _, path := range old.OwnDatabases() {
+		if info, err := os.Stat(path); err == nil && os.SameFile(info, r.Snapshot.File) {
+			return path
+		}
+	}
+	return ""
+}
