@@ -151,8 +151,8 @@ func (cmd *command) showNeededSettings() {
 	}
 	cmd.Sayf("A restore needs these settings of etcd. If they are in a unit or a Compose file, save the lines below as a new file, and correct the values. " +
 		"The name and the URL are etcd's defaults. For a container, write the host's paths.\n")
-	// These lines must not be wrapped.
-	fmt.Fprintf(cmd.Stderr, "name: default\ndata-dir: %q\ninitial-advertise-peer-urls: %s\n# Only if etcd has a --wal-dir:\n# wal-dir: DIR\n\n",
+	// The marks keep a long path on its line.
+	cmd.Sayf("name: default\n`data-dir: %q`\ninitial-advertise-peer-urls: %s\n# Only if etcd has a --wal-dir:\n# wal-dir: DIR\n",
 		cmp.Or(cmd.dataDir, "DIR"), platform.DefaultPeerURL)
 }
 

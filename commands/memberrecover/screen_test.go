@@ -56,7 +56,7 @@ func TestScreen(t *testing.T) {
 	d.showResult(t.Context(), plan)
 
 	screen.WriteString("\n--- without settings\n")
-	d.snapshot, d.dataDir = plan.Snapshot, "/srv/milvus/volumes/etcd"
+	d.snapshot, d.dataDir = plan.Snapshot, "/home/operator/projects/search/deployments/standalone/milvus/volumes/etcd"
 	d.showNeededSettings()
 
 	const path = "../../testdata/screens/recover.txt"
