@@ -58,6 +58,9 @@ func readDatabase(path string) (*database, error) {
 }
 
 func (db *database) read(tx *bolt.Tx) error {
+	if err := tx.ForEach(checkInlineBucket); err != nil {
+		return err
+	}
 	keys := tx.Bucket(schema.Key.Name())
 	if keys == nil {
 		return errors.New("it isn't etcd's")

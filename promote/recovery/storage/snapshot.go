@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -16,6 +17,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
 	"go.etcd.io/etcd/server/v3/storage/schema"
 	"golang.org/x/sys/unix"
@@ -46,24 +48,31 @@ func (e DamagedError) Error() string { return string(e) }
 const (
 	ErrNoSnapshot DamagedError = "isn't a snapshot of etcd, or its beginning is damaged"
 	ErrNoChecksum DamagedError = "has no checksum at its end: it was cut short, or is a copy of member/snap/db"
+	// ErrBadSource is for a file whose checksum matches, because the member has computed that from its damaged database.
+	ErrBadSource DamagedError = "can't be restored: it is a true copy of a member's database, but that was damaged"
 )
+
+const errUnreadable DamagedError = "is damaged: the database in it has records that can't be read"
 
 // ErrInUse means that a file is the database of a running etcd.
 var ErrInUse = errors.New("a running etcd has locked it")
 
 // VerifySnapshot is like ReadSnapshot, but also requires the right checksum.
 func VerifySnapshot(ctx context.Context, file *os.File) (*Snapshot, error) {
-	err := compareChecksum(ctx, file)
-	if err != nil && !errors.Is(err, ErrNoChecksum) {
-		return nil, err
-	}
-
-	// Without a checksum, the content may show better what is wrong.
+	compared := make(chan error, 1)
+	go func() { compared <- compareChecksum(ctx, file) }()
 	s, readErr := ReadSnapshot(ctx, file)
-	if readErr == nil && err != nil && s.Size%512 != 0 { // so it is no copy of a database either
+
+	switch err := <-compared; {
+	case err == nil && errors.As(readErr, new(DamagedError)):
+		return nil, ErrBadSource
+	case !errors.Is(err, ErrNoChecksum):
+		return s, cmp.Or(err, readErr)
+	case readErr == nil && s.Size%512 != 0: // so it is no copy of a database either
 		return nil, DamagedError("is damaged: its end is missing, or has other bytes than its checksum")
+	default: // without a checksum, the content may show better what is wrong
+		return s, cmp.Or(readErr, err)
 	}
-	return s, cmp.Or(readErr, err)
 }
 
 // compareChecksum finds the checksum as etcd does: the size of a database is a multiple of 512.
@@ -90,39 +99,63 @@ func compareChecksum(ctx context.Context, file *os.File) error {
 	return nil
 }
 
-// ReadSnapshot reads all records of a snapshot, or of a copy of a database. It ignores the checksum.
-func ReadSnapshot(ctx context.Context, file *os.File) (*Snapshot, error) {
-	s := new(Snapshot)
-	return s, viewSnapshot(file, func(tx *bolt.Tx, db *database, size int64) error {
-		*s = Snapshot{Revision: db.revision, Size: size, Version: cmp.Or(db.format, db.version), Alarms: db.alarms}
-		s.Auth = bytes.Equal(readBucket(tx, schema.Auth)[string(schema.AuthEnabledKeyName)], []byte{1})
-		for _, id := range slices.Sorted(maps.Keys(db.members)) {
-			s.Members = append(s.Members, memberOf(0, id, db.members[id]))
-		}
-
-		counter := keyCounter{compaction: db.compaction, seen: map[string]bool{}}
-		err := tx.ForEach(func(name []byte, bucket *bolt.Bucket) error {
-			if bytes.Equal(name, schema.Key.Name()) {
-				return walkBackwards(ctx, bucket, counter.add)
-			}
-			return walkBackwards(ctx, bucket, func(_, _ []byte) error { return nil })
-		})
-		s.Keys = counter.keys
+// read is the work of ReadSnapshot.
+func (s *Snapshot) read(tx *bolt.Tx, size int64) error {
+	if err := checkPages(tx); err != nil { // a cursor may never leave a damaged tree
 		return err
+	}
+	db := new(database)
+	if err := db.readSnapshot(tx); err != nil {
+		return err
+	}
+
+	*s = Snapshot{Revision: db.revision, Size: size, Version: cmp.Or(db.format, db.version), Alarms: db.alarms}
+	s.Auth = bytes.Equal(readBucket(tx, schema.Auth)[string(schema.AuthEnabledKeyName)], []byte{1})
+	for _, id := range slices.Sorted(maps.Keys(db.members)) {
+		s.Members = append(s.Members, memberOf(0, id, db.members[id]))
+	}
+
+	counter := keyCounter{compaction: db.compaction, seen: map[string]bool{}}
+	err := tx.ForEach(func(name []byte, bucket *bolt.Bucket) error {
+		if bytes.Equal(name, schema.Key.Name()) {
+			return walkBackwards(bucket, counter.add)
+		}
+		return walkBackwards(bucket, func(key, value []byte) bool { return isValidRecord(name, key, value) })
 	})
+	s.Keys = counter.keys
+	return err
+}
+
+// HeadSize is how many bytes MayBeDatabase needs: bbolt's first two pages, at their largest.
+const HeadSize = 128 << 10
+
+// MayBeDatabase reports whether the beginning of a file has bbolt's magic number.
+func MayBeDatabase(head []byte) bool {
+	return bytes.Contains(head, binary.NativeEndian.AppendUint32(nil, 0xED0CDAED))
 }
 
 // SnapshotRevision returns the revision of a snapshot. It only reads a few pages, so it misses most damage.
-func SnapshotRevision(file *os.File) (revision int64, err error) {
-	err = viewSnapshot(file, func(_ *bolt.Tx, db *database, _ int64) error {
-		revision = db.revision
+func SnapshotRevision(file *os.File) (int64, error) {
+	db := new(database)
+	if err := viewSnapshot(file, func(tx *bolt.Tx, _ int64) error { return db.readSnapshot(tx) }); err != nil {
+		return 0, err
+	}
+	return db.revision, nil
+}
+
+// readSnapshot is like read, but returns a DamagedError.
+func (db *database) readSnapshot(tx *bolt.Tx) error {
+	switch {
+	case db.read(tx) == nil:
 		return nil
-	})
-	return revision, err
+	case tx.Bucket(schema.Key.Name()) == nil:
+		return ErrNoSnapshot
+	}
+	return errUnreadable
 }
 
 // viewSnapshot calls read in a transaction. bbolt reports most damage with a panic, which becomes a DamagedError.
-func viewSnapshot(file *os.File, read func(tx *bolt.Tx, db *database, size int64) error) (err error) {
+func viewSnapshot(file *os.File, read func(tx *bolt.Tx, size int64) error) (err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if recover() != nil {
@@ -158,27 +191,8 @@ func viewSnapshot(file *os.File, read func(tx *bolt.Tx, db *database, size int64
 		if tx.Size() > info.Size() {
 			return DamagedError(fmt.Sprintf("is cut short: it has %d of at least %d bytes", info.Size(), tx.Size()))
 		}
-		db := new(database)
-		if db.read(tx) != nil {
-			return ErrNoSnapshot
-		}
-		return read(tx, db, info.Size())
+		return read(tx, info.Size())
 	})
-}
-
-const errUnreadable DamagedError = "is damaged: the database in it has records that can't be read"
-
-// walkBackwards visits each record of a bucket. Records out of order show a page in the wrong place, at which etcd would panic.
-func walkBackwards(ctx context.Context, bucket *bolt.Bucket, visit func(key, value []byte) error) error {
-	var later []byte
-	cursor := bucket.Cursor()
-	for key, value := cursor.Last(); key != nil && ctx.Err() == nil; key, value = cursor.Prev() {
-		if isOutOfOrder := later != nil && bytes.Compare(key, later) >= 0; isOutOfOrder || visit(key, value) != nil {
-			return errUnreadable
-		}
-		later = key
-	}
-	return ctx.Err()
 }
 
 // keyCounter counts the keys that exist, from the records of their history, the newest first. A set of all keys would
@@ -189,11 +203,20 @@ type keyCounter struct {
 	keys       int64
 }
 
-func (c *keyCounter) add(key, value []byte) error {
-	name, version, err := readKeyValue(value)
-	if err != nil {
-		return err
-	}
+var keyValue = new(mvccpb.KeyValue).ProtoReflect().Descriptor()
+
+func (c *keyCounter) add(key, value []byte) (isValid bool) {
+	const nameField, versionField = 1, 4
+	var name []byte
+	var version uint64
+	isValid = walkFields(value, keyValue, func(number protowire.Number, content []byte) {
+		switch number {
+		case nameField:
+			name = content
+		case versionField:
+			version, _ = protowire.ConsumeVarint(content)
+		}
+	})
 	revision, isDeletion := mvcc.BytesToRev(key).Main, mvcc.IsTombstone(key)
 
 	switch {
@@ -212,24 +235,5 @@ func (c *keyCounter) add(key, value []byte) error {
 			c.seen[string(name)] = true
 		}
 	}
-	return nil
-}
-
-// readKeyValue returns two fields of an mvccpb.KeyValue. proto.Unmarshal would also copy the value, which is most of the file.
-func readKeyValue(message []byte) (key []byte, version uint64, _ error) {
-	const keyField, versionField = 1, 4
-	for len(message) > 0 {
-		number, _, size := protowire.ConsumeField(message)
-		if size < 0 {
-			return nil, 0, protowire.ParseError(size)
-		}
-		switch content := message[protowire.SizeTag(number):size]; number {
-		case keyField:
-			key, _ = protowire.ConsumeBytes(content)
-		case versionField:
-			version, _ = protowire.ConsumeVarint(content)
-		}
-		message = message[size:]
-	}
-	return key, version, nil
+	return isValid
 }

@@ -139,7 +139,7 @@ func TestDamagedSnapshots(t *testing.T) {
 		"cut in the checksum":         {good[:len(good)-1], "its end is missing"},
 		"a copy of the database":      {database, string(ErrNoChecksum)},
 		"a changed byte":              {changed(good, leaf+page-1, []byte{7}), "SHA-256"},
-		"damaged before it was saved": {withChecksum(changed(database, leaf, make([]byte, page))), string(errUnreadable)},
+		"damaged before it was saved": {withChecksum(changed(database, leaf, make([]byte, page))), string(ErrBadSource)},
 		"a damaged copy":              {changed(database, leaf+16, bytes.Repeat([]byte{0x7f}, 64)), string(errUnreadable)},
 	} {
 		_, err := verify(t, test.content)

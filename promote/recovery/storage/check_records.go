@@ -1,0 +1,104 @@
+package storage
+
+import (
+	"bytes"
+	"encoding/json"
+	"unicode/utf8"
+
+	"github.com/coreos/go-semver/semver"
+	bolt "go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/authpb"
+	"go.etcd.io/etcd/server/v3/etcdserver/version"
+	"go.etcd.io/etcd/server/v3/lease/leasepb"
+	"go.etcd.io/etcd/server/v3/storage/schema"
+	"go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+// walkBackwards visits each record of a bucket, until one is damaged or out of order.
+func walkBackwards(bucket *bolt.Bucket, visit func(key, value []byte) (isValid bool)) error {
+	var later []byte
+	cursor := bucket.Cursor()
+	for key, value := cursor.Last(); key != nil; key, value = cursor.Prev() {
+		isOutOfOrder := later != nil && bytes.Compare(key, later) >= 0
+		isBucket := value == nil // etcd has no nested buckets
+		if len(key) == 0 || isOutOfOrder || isBucket || !visit(key, value) {
+			return errUnreadable
+		}
+		later = key
+	}
+	return nil
+}
+
+// isValidRecord reports whether etcd can decode a record that isn't a key's. It panics at its start otherwise
+// (server/storage/schema).
+func isValidRecord(bucket, key, value []byte) bool {
+	const numberSize = 8
+	is := func(name []byte) bool { return bytes.Equal(key, name) }
+
+	switch string(bucket) {
+	case schema.Lease.String():
+		return len(key) == numberSize && isValidMessage(value, new(leasepb.Lease))
+	case schema.AuthUsers.String():
+		return isValidMessage(value, new(authpb.User))
+	case schema.AuthRoles.String():
+		return isValidMessage(value, new(authpb.Role))
+	}
+
+	switch {
+	case is(schema.MetaTermKeyName), is(schema.AuthRevisionKeyName):
+		return len(value) == numberSize
+	case is(schema.MetaConfStateName):
+		return json.Unmarshal(value, new(raftpb.ConfState)) == nil
+	case is(schema.ClusterDowngradeKeyName):
+		return json.Unmarshal(value, new(version.DowngradeInfo)) == nil
+	case is(schema.ClusterClusterVersionKeyName), is(schema.MetaStorageVersionName):
+		_, err := semver.NewVersion(string(value))
+		return err == nil
+	}
+	return true
+}
+
+func isValidMessage(encoded []byte, kind proto.Message) bool {
+	return walkFields(encoded, kind.ProtoReflect().Descriptor(), func(protowire.Number, []byte) {})
+}
+
+// walkFields visits the fields of a protobuf message, and reports whether each version of etcd can decode it. content is
+// a varint, or the bytes after their length. proto.Unmarshal would copy the values, which are most of a file, and it
+// accepts a field of the wrong type, unlike etcd before 3.7.
+func walkFields(encoded []byte, kind protoreflect.MessageDescriptor, visit func(number protowire.Number, content []byte)) (isValid bool) {
+	for len(encoded) > 0 {
+		number, wireType, size := protowire.ConsumeField(encoded)
+		if size < 0 || !number.IsValid() {
+			return false
+		}
+		content := encoded[protowire.SizeTag(number):size]
+		encoded = encoded[size:]
+		if wireType == protowire.BytesType {
+			content, _ = protowire.ConsumeBytes(content)
+		}
+
+		// A later version may add fields.
+		if field := kind.Fields().ByNumber(number); field != nil && !isValidField(field, wireType, content) {
+			return false
+		}
+		visit(number, content)
+	}
+	return true
+}
+
+func isValidField(field protoreflect.FieldDescriptor, wireType protowire.Type, content []byte) bool {
+	hasLength := wireType == protowire.BytesType
+	switch field.Kind() {
+	case protoreflect.BytesKind:
+		return hasLength
+	case protoreflect.StringKind:
+		return hasLength && utf8.Valid(content)
+	case protoreflect.MessageKind:
+		return hasLength && walkFields(content, field.Message(), func(protowire.Number, []byte) {})
+	default: // etcd's records have no other numbers than varints
+		return wireType == protowire.VarintType
+	}
+}
