@@ -18,23 +18,26 @@ func newBackupCommand(env *Env) *cli.Command {
 	return &cli.Command{
 		Name:      "backup",
 		Category:  categoryChange,
-		Usage:     "save a snapshot and verify it, or check a file",
+		Usage:     "save a snapshot and verify it, or check backups",
 		ArgsUsage: "PATH",
 		Description: `Saves a snapshot of the cluster, and gives the file its name once it is verified. If PATH is a directory,
-the name has the cluster ID, the time and the revision. For a timer, see "etcdops help backup-timer".
+the name has the cluster ID, the time and the revision. If it is -, the verified snapshot goes to standard output.
+For a timer, see "etcdops help backup-timer".
 
 It finds the cluster as "etcdops etcdctl" does, and takes a voter that has all the data. It never deletes or
 replaces a backup with a higher revision: the new one then gets another name, and the command exits with 1.
 
-Usual flags: keep check user password-file endpoints
+Usual flags: keep check max-age user password-file endpoints
 
 Examples:
   etcdops backup backup.db
   etcdops backup /var/backups/etcd --keep 7
-  etcdops backup --check backup.db`,
+  etcdops backup --check backup.db
+  etcdops backup --check /var/backups/etcd --max-age 26h`,
 		Flags: slices.Concat([]cli.Flag{
-			&cli.IntFlag{Name: "keep", Usage: "after a success, keep only this cluster's newest `N` backups in the directory (default: all)"},
-			&cli.BoolFlag{Name: "check", Usage: "only verify the snapshot in PATH, which needs no cluster"},
+			&cli.IntFlag{Name: "keep", Usage: "keep only this cluster's newest `N` backups in the directory (default: all)"},
+			&cli.BoolFlag{Name: "check", Usage: "only verify files, a directory's backups, or - for a pipe"},
+			&cli.DurationFlag{Name: "max-age", Usage: "with --check, only verify the newest backup, and fail if it is older than `TIME`, such as 26h"},
 			cmdline.OutputFlag(console.FormatJSON),
 		}, lookup.LoginFlags(), []cli.Flag{lookup.DataDirFlag()}, config.SourceFlags()),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error { return runBackup(ctx, env, c) }),
@@ -42,21 +45,25 @@ Examples:
 }
 
 func runBackup(ctx context.Context, env *Env, c *cli.Context) error {
-	path, format := c.Args().First(), c.String(cmdline.Output)
+	path, format, isCheck := c.Args().First(), c.String(cmdline.Output), c.Bool("check")
 	switch {
-	case c.Args().Len() > 1:
+	case c.Args().Len() > 1 && !isCheck:
 		return console.UsageError("name one path; to check a file, use `etcdops backup --check FILE`", "unexpected argument %q", c.Args().Get(1))
 	case path == "":
-		return console.UsageError("name a file, or for a new backup also a directory", "the path is missing")
-	case c.IsSet("keep") && c.Bool("check"):
+		return console.UsageError("name a file or a directory, or - for a pipe", "the path is missing")
+	case c.IsSet("keep") && isCheck:
 		return console.UsageError("leave one of them out", "--keep and --check can't be combined")
 	case c.IsSet("keep") && c.Int("keep") < 1:
 		return console.UsageError("to keep all backups, leave it out", "--keep must be at least 1")
-	case c.Bool("check"):
-		return backup.Check(ctx, &env.Console, path, format)
+	case c.IsSet("max-age") && !isCheck:
+		return console.UsageError("to delete old backups, use --keep N; to see if there is a recent one, add --check", "--max-age requires --check")
+	case c.IsSet("max-age") && c.Duration("max-age") <= 0:
+		return console.UsageError("use a time such as 26h", "--max-age must be greater than zero")
+	case isCheck:
+		return backup.Check(ctx, &env.Console, c.Args().Slice(), c.Duration("max-age"), format)
 	}
 
-	destination, err := backup.Open(path, c.Int("keep"))
+	destination, err := backup.Open(&env.Console, path, c.Int("keep"))
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,16 @@ backup . --keep 0
 backup missing/x.db
 backup /dev/null
 backup check x.db
-backup --check .
+backup --check /dev/null
+backup - --keep 7
+backup x.db --max-age 26h
+backup --check x.db --max-age 2d
+backup --check - --max-age 26h
+backup s3://bucket/etcd.db
+backup gs://bucket/
+backup nas:/backups
+backup --check s3://bucket/etcd.db
+backup --check nas:/backups/etcd.db
 restore x.db
 compact
 help topics

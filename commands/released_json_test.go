@@ -23,6 +23,7 @@ import (
 var documents = map[string]reflect.Type{
 	"backup":                  reflect.TypeFor[backup.Result](),
 	"backup --check":          reflect.TypeFor[backup.Checked](),
+	"backup --check DIR":      reflect.TypeFor[backup.Listing](),
 	"defrag":                  reflect.TypeFor[defrag.Result](),
 	"member recover":          reflect.TypeFor[memberrecover.Result](),
 	"proxy accept-cluster":    reflect.TypeFor[control.AcceptAnswer](),

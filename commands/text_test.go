@@ -30,6 +30,7 @@ var printsItself = map[string]string{
 	"logs/logs.go":          "it escapes the log",
 	"logs/terminal.go":      "it escapes the log",
 	"memberstart/join.go":   "etcd's own output",
+	"backup/pipe.go":        "a snapshot",
 	"etcdutl.go":            "etcdutl's own output",
 	"members.go":            "a time",
 	"lookup/login.go":       "it prints console.Text",

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -9,8 +10,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
+	"syscall"
+	"time"
 
-	"github.com/dustin/go-humanize"
 	"golang.org/x/sys/unix"
 
 	"etcdops/commands/console"
@@ -19,25 +22,32 @@ import (
 	"etcdops/promote/recovery/storage"
 )
 
-// tempPrefix begins the name of a backup until it is verified. The process that writes such a file holds a lock on it.
-const tempPrefix = ".etcdops-unfinished-"
+// draftPrefix begins the name of a backup until it is verified. The process that writes such a file holds a lock on it.
+const draftPrefix = ".etcdops-unfinished-"
 
-// Destination is where a backup goes.
-type Destination struct {
+// leftoverAge is how long a draft must have been unchanged before it is deleted. On some shares, other machines don't see a lock.
+const leftoverAge = time.Hour
+
+// directory is the Destination for a file or a directory. It may belong to another user, who could replace any entry
+// with a link. So it is opened once, and only its own entries are created, renamed and deleted.
+type directory struct {
+	*console.Console
 	place
-	dir       *datadir.Dir
-	shown     string   // the directory, as the operator has typed it
-	leftovers []string // the temporary files of other backups, which may still run
+	root   *os.Root
+	shown  string        // the directory, as the operator has typed it
+	drafts []fs.FileInfo // those of other backups, which may still run
 }
 
-// Open checks the path of a backup, which is a file or a directory, and --keep, which may be 0. It changes nothing.
-func Open(path string, keep int) (*Destination, error) {
-	d := &Destination{shown: path, place: place{keep: keep}}
+func openDirectory(c *console.Console, path string, keep int) (*directory, error) {
+	if remote := parseRemote(path); remote != nil {
+		return nil, console.UsageError(remote.saveHint(), "%s isn't a path on this machine", path)
+	}
+	d := &directory{Console: c, shown: path, place: place{keep: keep}}
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
 		d.shown, d.file = filepath.Split(path)
 	}
-	if info, err := os.Lstat(path); path == "-" || (err == nil && d.file != "" && !info.Mode().IsRegular()) {
-		return nil, console.UsageError("name a file or a directory, because the backup is checked before it gets its name", "%s isn't a regular file", path)
+	if info, err := os.Lstat(path); err == nil && d.file != "" && !info.Mode().IsRegular() {
+		return nil, console.UsageError("name a file or a directory, or - for standard output", "%s isn't a regular file", path)
 	}
 	if d.file != "" && keep > 0 {
 		return nil, console.UsageError(prose.F("leave --keep out, or name a directory; to create it: `mkdir -p %s`", console.Quote(path)),
@@ -45,23 +55,37 @@ func Open(path string, keep int) (*Destination, error) {
 	}
 
 	var err error
-	if d.dir, err = datadir.Open(d.shown); errors.Is(err, fs.ErrNotExist) { // perhaps a disk isn't mounted
+	if d.root, err = datadir.OpenShared(d.shown); errors.Is(err, fs.ErrNotExist) { // perhaps a disk isn't mounted
 		return nil, console.UsageError(prose.F("to create it: `mkdir -p %s`", console.Quote(d.shown)), "the directory %s doesn't exist", d.shown)
 	}
 	if err == nil {
-		err = cmp.Or(datadir.CheckWritable(d.dir.Path(".")), d.list())
+		err = d.checkWritable()
 	}
 	if err != nil {
+		return nil, console.UsageError(datadir.Hint(err, path), "%w", err)
+	}
+	if err := d.list(); isUnsupported(err) {
+		return nil, console.UsageError(mountHint(d.path("etcd")), "%w", err)
+	} else if err != nil {
 		return nil, console.UsageError(datadir.Hint(err, path), "%w", err)
 	}
 	return d, nil
 }
 
+func (d *directory) checkWritable() error {
+	path, _ := filepath.Abs(d.shown)
+	if err := unix.Access(path, unix.W_OK|unix.X_OK); err != nil {
+		return &fs.PathError{Op: "write to", Path: path, Err: err}
+	}
+	return nil
+}
+
 // list reads the directory. That comes before the member is asked, because a backup that ends later may well have a higher revision.
-func (d *Destination) list() error {
-	names, err := d.dir.Names()
-	for _, name := range names {
-		info, statErr := d.dir.Lstat(name)
+func (d *directory) list() error {
+	entries, err := fs.ReadDir(d.root.FS(), ".")
+	for _, entry := range entries {
+		name := entry.Name()
+		info, statErr := d.root.Lstat(name)
 		if statErr != nil || !info.Mode().IsRegular() {
 			continue
 		}
@@ -70,69 +94,132 @@ func (d *Destination) list() error {
 			d.standard = append(d.standard, b)
 		}
 		switch {
-		case strings.HasPrefix(name, tempPrefix):
-			d.leftovers = append(d.leftovers, name)
+		case strings.HasPrefix(name, draftPrefix):
+			d.drafts = append(d.drafts, info)
 		case name == d.file:
 			d.existing = []oldBackup{{name: name, written: info.ModTime()}}
-			d.existing[0].revision, err = revisionOf(d.dir.Path(name))
+			d.existing[0].revision, err = d.revisionOf(name)
 		}
 	}
 	return err
 }
 
 // revisionOf returns oldBackup.revision. It fails if the file can't be read, because that may be the better backup.
-func revisionOf(path string) (int64, error) {
-	//nolint:forbidigo // it only reads; package datadir refuses files with hard links, which tools that rotate backups make
-	file, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
-	if err != nil {
-		return 0, err
+func (d *directory) revisionOf(name string) (revision int64, err error) {
+	file, err := d.root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err == nil {
+		defer file.Close()
+		revision, err = storage.SnapshotRevision(file)
 	}
-	defer file.Close()
-
-	revision, err := storage.SnapshotRevision(file)
 	switch {
 	case errors.Is(err, storage.ErrNoSnapshot):
 		return notSnapshot, nil
 	case err != nil && !errors.As(err, new(storage.DamagedError)):
-		return 0, &fs.PathError{Op: "read", Path: path, Err: err}
+		return 0, &fs.PathError{Op: "read", Path: d.path(name), Err: cmp.Or(errors.Unwrap(err), err)}
 	}
 	return revision, nil
 }
 
-// Close closes the directory.
-func (d *Destination) Close() error { return d.dir.Close() }
+// Close implements Destination.
+func (d *directory) Close() error { return d.root.Close() }
 
 // path returns the path of a file for people.
-func (d *Destination) path(name string) string { return filepath.Join(d.shown, name) }
+func (d *directory) path(name string) string { return filepath.Join(d.shown, name) }
 
-// create returns a temporary file, if there is room for about size bytes. etcd may use the same disk, and exits if that fills up.
-func (d *Destination) create(size int64) (*os.File, error) {
-	for _, name := range d.leftovers {
-		if file, err := d.dir.Lock(name); err == nil { // its backup was killed
-			d.discard(file)
-		} else {
-			_ = file.Close() // nil is allowed
-		}
+func (d *directory) create(size int64) (*draft, error) {
+	d.deleteLeftovers(leftoverAge)
+	next := &draft{dir: d.path("."), name: draftPrefix + rand.Text(), elsewhere: mountHint(d.path("etcd"))}
+	var err error
+	if next.file, err = d.root.OpenFile(next.name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
+		return nil, next.failure(err)
 	}
+	next.discard = func() { _, _ = d.root.Remove(next.name), next.file.Close() } // otherwise, a later backup deletes it
+	_ = lock(next.file)                                                          // without locks, the file can't be verified
 
-	var disk unix.Statfs_t
-	if unix.Statfs(d.dir.Path("."), &disk) == nil && disk.Blocks > 0 { // some file systems report no size
-		if free := disk.Bavail * uint64(disk.Bsize); size > 0 && free < uint64(size) {
-			return nil, fmt.Errorf("the backup needs %s, and %s are free: %w", humanize.Bytes(uint64(size)), humanize.Bytes(free), unix.ENOSPC)
-		}
+	next.hasReserve = sync.OnceValue(func() bool { return isOnMembersDisk(next.file) })
+	if next.checkRoom(size) != nil {
+		d.deleteLeftovers(0)
 	}
-	return d.dir.Lock(tempPrefix + rand.Text())
+	if err := next.checkRoom(size); err != nil {
+		next.discard()
+		return nil, next.failure(err)
+	}
+	return next, nil
 }
 
-// discard closes a temporary file, and deletes it unless it has got its name.
-func (d *Destination) discard(temp *os.File) {
-	_, _ = d.dir.Remove(filepath.Base(temp.Name())), temp.Close() // otherwise, the next backup deletes it
+// deleteLeftovers deletes the drafts that nobody has locked, unless they have been written within a time.
+func (d *directory) deleteLeftovers(age time.Duration) {
+	for _, info := range d.drafts {
+		file, err := d.root.OpenFile(info.Name(), os.O_RDWR|unix.O_NONBLOCK, 0)
+		if err != nil {
+			continue
+		}
+		if (age == 0 || time.Since(info.ModTime()) > age) && lock(file) == nil {
+			_ = d.root.Remove(info.Name())
+		}
+		_ = file.Close()
+	}
 }
 
-// name renames a temporary file, so that the name survives a power cut.
-func (d *Destination) name(temp *os.File, name string) error {
-	if err := datadir.Replace(d.dir.Path(filepath.Base(temp.Name())), name); err != nil {
+func lock(file *os.File) error { return unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB) }
+
+// finish gives a verified file its name, and deletes the backups that it replaces.
+func (d *directory) finish(_ context.Context, verified *draft, result *Result, saved newBackup, format string) error {
+	outcome := decide(saved, d.place)
+	result.File = d.path(outcome.name)
+	result.Owner, result.Mode = changedAccess(verified.file)
+	if err := d.rename(verified.name, outcome.name); err != nil {
+		return verified.failure(err)
+	}
+
+	var problem error
+	if outcome.objection != "" {
+		problem = console.Fail(console.ExitFailed, errors.New(outcome.objection), outcome.hint)
+	}
+	for _, name := range outcome.expired {
+		if err := d.root.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			problem = cmp.Or(problem, console.Fail(console.ExitFailed, fmt.Errorf("an older backup wasn't deleted: %w", err), datadir.Hint(err, d.shown)))
+			continue
+		}
+		result.Deleted = append(result.Deleted, d.path(name))
+	}
+
+	if saved.doubt != "" {
+		d.Notef("%s; it replaces no good backup", saved.doubt)
+	}
+	return cmp.Or(d.Print(format, result, result.page(result.File)), problem)
+}
+
+// rename renames a draft, so that the name survives a power cut.
+func (d *directory) rename(draft, name string) error {
+	if err := d.root.Rename(draft, name); err != nil {
 		return err
 	}
-	return d.dir.Sync()
+	dir, err := d.root.Open(".")
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return syncIfPossible(dir)
+}
+
+// syncIfPossible syncs a file, unless it is a pipe, or a directory on a share that can't do that.
+func syncIfPossible(file *os.File) error {
+	if err := file.Sync(); !errors.Is(err, unix.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return nil
+}
+
+// changedAccess returns the owner and the mode of a new file, if its mount lets others read it.
+func changedAccess(file *os.File) (owner, mode string) {
+	info, err := file.Stat()
+	if err != nil {
+		return "", ""
+	}
+	uid, permissions := int(info.Sys().(*syscall.Stat_t).Uid), info.Mode().Perm()
+	if uid == os.Geteuid() && permissions&0o077 == 0 {
+		return "", ""
+	}
+	return datadir.UserName(uid), fmt.Sprintf("%04o", uint32(permissions))
 }

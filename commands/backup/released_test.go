@@ -23,7 +23,7 @@ func TestReleasedBackups(t *testing.T) {
 	dir := t.TempDir()
 	check(os.CopyFS(dir, archive))
 
-	d, err := Open(dir, 1)
+	d, err := openDirectory(nil, dir, 1)
 	check(err)
 	defer d.Close()
 

@@ -13,13 +13,13 @@ import (
 	"etcdops/discover/remote"
 )
 
-// chooseSource returns the member to save. candidates are the members that answer, the preferred one first. named is the
-// only member in --endpoints, or nil.
-func chooseSource(e health.Evidence, candidates health.Rows, named *health.Row) (*health.Row, error) {
+// chooseSources returns the member to save, and then those to try if that fails. candidates are the members that answer,
+// the preferred one first. named is the only member in --endpoints, or nil.
+func chooseSources(e health.Evidence, candidates health.Rows, named *health.Row) (health.Rows, error) {
 	verdict := health.Judge(e)
 	if named != nil && named.Answers() {
 		if verdict.Has(health.Split) { // the operator has chosen the half
-			return named, nil
+			return health.Rows{*named}, nil
 		}
 		candidates = slices.Concat(health.Rows{*named}, candidates)
 	}
@@ -39,13 +39,18 @@ func chooseSource(e health.Evidence, candidates health.Rows, named *health.Row) 
 	}
 
 	// A member serves if it has answered a linearizable read, so it has all writes. Without one, the most advanced is the best.
-	from := slices.MaxFunc(voters, func(a, b health.Row) int {
-		return cmp.Or(cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.RaftAppliedIndex, b.RaftAppliedIndex))
-	})
-	if serving := voters.Serving(); len(serving) > 0 {
-		from = serving[0]
+	var sources health.Rows
+	for _, m := range voters.Serving() {
+		if !sources.Has(&m) && (len(sources) == 0 || named == nil) {
+			sources = append(sources, m)
+		}
 	}
-	return &from, CheckStray(&from, e, 0)
+	if len(sources) == 0 {
+		sources = append(sources, slices.MaxFunc(voters, func(a, b health.Row) int {
+			return cmp.Or(cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.RaftAppliedIndex, b.RaftAppliedIndex))
+		}))
+	}
+	return sources, CheckStray(&sources[0], e, 0)
 }
 
 // doubtAbout says why a member's snapshot may lack some of the cluster's data, or returns "". alarms are the snapshot's.

@@ -42,20 +42,39 @@ func Open(path string) (*Dir, error) { return Make(path, 0) }
 
 // Make opens a directory like Open, and creates missing directories of the path with the given
 // mode.
-func Make(path string, mode fs.FileMode) (*Dir, error) {
+func Make(path string, mode fs.FileMode) (*Dir, error) { return (&walk{mode: mode}).start(path) }
+
+// OpenShared is like Open, but the directories may belong to anybody, as on a network share. So may the entries: don't
+// trust their content, and only create, rename and delete them by their names.
+func OpenShared(path string) (*os.Root, error) {
+	d, err := (&walk{isShared: true}).start(path)
+	if err != nil {
+		return nil, err
+	}
+	return d.root, nil
+}
+
+// walk opens the directories of a path.
+type walk struct {
+	mode     fs.FileMode // for missing directories; 0 = they aren't created
+	isShared bool        // see OpenShared
+	links    int         // the symbolic links that it has followed
+}
+
+func (w *walk) start(path string) (*Dir, error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
 		return nil, err
 	}
-	d, err := open(abs, mode, new(int))
+	d, err := w.open(abs)
 	if !errors.Is(err, syscall.EACCES) || os.Geteuid() == 0 {
 		return d, err
 	}
 
 	// An ordinary user may have access to a directory without being able to read its parent. In
 	// that case, the path can't be checked.
-	if mode != 0 {
-		if err := os.MkdirAll(abs, mode); err != nil {
+	if w.mode != 0 {
+		if err := os.MkdirAll(abs, w.mode); err != nil {
 			return nil, err
 		}
 	}
@@ -67,13 +86,13 @@ func Make(path string, mode fs.FileMode) (*Dir, error) {
 }
 
 // open opens each directory in the path relative to its parent.
-func open(path string, mode fs.FileMode, links *int) (*Dir, error) {
+func (w *walk) open(path string) (*Dir, error) {
 	if path == "/" {
 		root, err := os.OpenRoot(path)
 		return &Dir{root: root, path: path}, err
 	}
 
-	parent, err := open(filepath.Dir(path), mode, links)
+	parent, err := w.open(filepath.Dir(path))
 	if err != nil {
 		return nil, err
 	}
@@ -81,14 +100,14 @@ func open(path string, mode fs.FileMode, links *int) (*Dir, error) {
 	name := filepath.Base(path)
 	info, err := parent.Lstat(name)
 	if err != nil || info.Mode().Type() != fs.ModeSymlink {
-		return parent.dir(name, mode)
+		return parent.dir(name, w)
 	}
 
 	target, err := parent.root.Readlink(name)
-	switch *links++; {
+	switch w.links++; {
 	case !Trusted(info):
 		err = fmt.Errorf("%w of user %d", errLink, owner(info))
-	case *links > maxLinks:
+	case w.links > maxLinks:
 		err = syscall.ELOOP
 	}
 	if parent.wrapOpenError(name, &err); err != nil {
@@ -97,15 +116,14 @@ func open(path string, mode fs.FileMode, links *int) (*Dir, error) {
 	if !filepath.IsAbs(target) {
 		target = parent.Path(target)
 	}
-	return open(filepath.Clean(target), mode, links)
+	return w.open(filepath.Clean(target))
 }
 
-// dir opens a subdirectory, which must not be a symbolic link. If it is missing and mode isn't
-// 0, it is created.
-func (d *Dir) dir(name string, mode fs.FileMode) (dir *Dir, err error) {
+// dir opens a subdirectory, which must not be a symbolic link.
+func (d *Dir) dir(name string, w *walk) (dir *Dir, err error) {
 	defer d.wrapOpenError(name, &err)
-	if mode != 0 {
-		if err := d.root.Mkdir(name, mode); err != nil && !errors.Is(err, fs.ErrExist) {
+	if w.mode != 0 {
+		if err := d.root.Mkdir(name, w.mode); err != nil && !errors.Is(err, fs.ErrExist) {
 			return nil, err
 		}
 	}
@@ -119,7 +137,7 @@ func (d *Dir) dir(name string, mode fs.FileMode) (dir *Dir, err error) {
 		return nil, errLink
 	case !before.IsDir():
 		return nil, syscall.ENOTDIR
-	case !Trusted(before):
+	case !Trusted(before) && !w.isShared:
 		// If every user can write to the parent, another user may have created this directory to
 		// trick us. An ordinary user only checks this if the parent has the sticky bit, like /tmp.
 		if parent, err := d.Lstat("."); err != nil || (parent.Mode()&0o002 != 0 && (os.Geteuid() == 0 || parent.Mode()&fs.ModeSticky != 0)) {

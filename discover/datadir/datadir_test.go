@@ -145,7 +145,7 @@ func TestPlantedDir(t *testing.T) {
 	must(t, os.Mkdir(filepath.Join(path, "victim"), 0o700))
 	must(t, os.Symlink("victim", filepath.Join(path, "directory")))
 	d := mustOpen(t, path)
-	if _, err := d.dir("directory", 0o700); err == nil {
+	if _, err := d.dir("directory", &walk{mode: 0o700}); err == nil {
 		t.Error("a link was opened as a directory")
 	}
 	if err := d.Rename("directory", "other"); err == nil {

@@ -71,8 +71,11 @@ func Temp(prefix string) (string, error) { return os.MkdirTemp("", prefix) }
 
 // Unnamed returns a file with the given content but without a name. The kernel deletes the file
 // when it is closed, even if the process is killed.
-func Unnamed(content []byte) (*os.File, error) {
-	file, err := os.CreateTemp("", "etcdops-")
+func Unnamed(content []byte) (*os.File, error) { return UnnamedIn("", content) }
+
+// UnnamedIn is like Unnamed, on the disk of a directory.
+func UnnamedIn(dir string, content []byte) (*os.File, error) {
+	file, err := os.CreateTemp(dir, "etcdops-")
 	if err != nil {
 		return nil, err
 	}

@@ -46,7 +46,7 @@ func (d Direct) Call(ctx context.Context, r Request) (answer Answer, err error) 
 	return answer, err
 }
 
-// Snapshot writes the snapshot of the request's member. It takes as long as the member answers PINGs.
+// Snapshot writes the snapshot of the request's member. It takes as long as bytes arrive: see ErrStalled.
 func (d Direct) Snapshot(ctx context.Context, r Request, to io.Writer) error {
 	s, err := d.open(ctx, r)
 	if err != nil {
@@ -176,20 +176,39 @@ func (s *session) do(ctx context.Context) (answer Answer, _ error) {
 	return answer, err
 }
 
+// snapshot needs its own timeout, because a member still answers PINGs while its disk hangs. If it can't read its file, it
+// sends empty messages without end (Snapshot in server/etcdserver/api/v3rpc/maintenance.go).
 func (s *session) snapshot(ctx context.Context, to io.Writer) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stall := time.AfterFunc(stallTimeout, func() { cancel(ErrStalled) })
+	defer stall.Stop()
+
 	asUser, err := s.logIn(ctx)
 	if err != nil {
-		return err
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	response, err := s.client.SnapshotWithVersion(asUser)
 	if err == nil {
 		defer response.Snapshot.Close()
-		_, err = io.Copy(to, response.Snapshot)
+		_, err = io.Copy(stallWriter{to, stall}, response.Snapshot)
 	}
 	if err == nil || errors.As(err, new(*fs.PathError)) { // the writer's
 		return err
 	}
-	return remote.ExplainCall(ctx, err)
+	return cmp.Or(context.Cause(ctx), remote.ExplainCall(ctx, err))
+}
+
+// stallWriter restarts a timer after each write. The time of the write doesn't count, because that is our own disk's.
+type stallWriter struct {
+	to    io.Writer
+	timer *time.Timer
+}
+
+func (w stallWriter) Write(p []byte) (int, error) {
+	w.timer.Stop()
+	defer w.timer.Reset(stallTimeout)
+	return w.to.Write(p)
 }
 
 // probeWrites lists the alarms. It only logs in if the member requires that, because a login goes through the log too.

@@ -68,6 +68,7 @@ var (
 	ErrLeads    = errors.New("it has become the leader")
 	ErrBalanced = errors.New("a proxy or a load balancer answers at its URL, and may choose another member")
 	ErrNotRoot  = errors.New("auth is enabled, so this needs a user with the root role")
+	ErrStalled  = errors.New("it has sent no data for a minute")
 )
 
 // Timeout returns the time limit of an operation. etcd would go on compacting or defragmenting after a timeout,
@@ -81,5 +82,6 @@ func (o Operation) Timeout() time.Duration {
 
 const (
 	callTimeout  = 30 * time.Second
+	stallTimeout = time.Minute     // see ErrStalled
 	probeTimeout = 5 * time.Second // after this time, etcdctl gives up a write
 )

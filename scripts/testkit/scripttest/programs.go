@@ -1,6 +1,7 @@
 package scripttest
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -45,6 +46,30 @@ func running(args []string) error {
 		if line := strings.Join(words, " "); p.PID != os.Getpid() && strings.Contains(line, args[0]) {
 			fmt.Println(p.PID, line)
 			err = nil
+		}
+	}
+	return err
+}
+
+// damage implements the program "damage". It flips a bit of a key in each branch page of a database, as a bad disk may.
+// An etcd that has the file open keeps serving.
+//
+//	damage FILE
+func damage(args []string) error {
+	const flagsAt, isBranch, secondEntryAt = 8, 1, 32
+	content, err := os.ReadFile(args[0])
+	file, openErr := os.OpenFile(args[0], os.O_WRONLY, 0)
+	if err := errors.Join(err, openErr); err != nil {
+		return err
+	}
+	defer file.Close()
+
+	err = errors.New("it has no branch page")
+	for at := 0; at < len(content); at += os.Getpagesize() {
+		page := content[at:]
+		if binary.NativeEndian.Uint64(page) == uint64(at/os.Getpagesize()) && page[flagsAt] == isBranch {
+			key := secondEntryAt + int(binary.NativeEndian.Uint32(page[secondEntryAt:]))
+			_, err = file.WriteAt([]byte{page[key+5] ^ 1}, int64(at+key+5))
 		}
 	}
 	return err

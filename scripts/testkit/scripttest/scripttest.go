@@ -60,7 +60,7 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 		panic(err)
 	}
 	programs["nobody"] = func(args []string) error { return nobody(programs, args) }
-	programs["running"] = running
+	programs["running"], programs["damage"] = running, damage
 	programs["on"] = on
 	programs["terminal"], programs["follow"] = terminal, follow
 	mains := map[string]func(){}
