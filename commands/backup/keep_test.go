@@ -24,7 +24,9 @@ func at(hour int) time.Time { return time.Date(2027, 1, 5, hour, 0, 0, 0, time.U
 // The new backup is from 9 o'clock, and has revision 50. The file f, if it exists, is from just before 2 o'clock.
 func TestDecide(t *testing.T) {
 	const three, behinds = "2-40 1-9 3-40", "2-1-behind 3-2-behind 4-60-behind 5-3-behind 6-4-behind"
-	f := func(revision int64) []oldBackup { return []oldBackup{{name: "f", written: at(2).Add(-time.Minute), revision: revision}} }
+	f := func(revision int64) []oldBackup {
+		return []oldBackup{{name: "f", written: at(2).Add(-time.Minute), revision: revision}}
+	}
 	for name, test := range map[string]struct {
 		place        place
 		older, doubt string
