@@ -82,7 +82,7 @@ func readFailure(path string, file *os.File, err error) error {
 	case errors.Is(err, storage.ErrNoSnapshot):
 		hint = unpackHint(path, file)
 	case errors.Is(err, storage.ErrNoChecksum):
-		hint = "only if it is such a copy, restore it with `etcdops etcdutl snapshot restore --skip-hash-check`; otherwise, use another backup"
+		hint = "if it is a member's own database, see `etcdops member recover --help`; only if it is a whole copy of one, `etcdops etcdutl snapshot restore --skip-hash-check` takes it; otherwise, use another backup"
 	}
 	return console.Fail(console.ExitFailed, fmt.Errorf("%s %w", path, err), hint)
 }

@@ -100,7 +100,7 @@ func kubeadmFor(e *Etcd) *Platform {
 	}
 	if !datadir.Exists(filepath.Join(filepath.Dir(e.Path), "kube-apiserver.yaml")) {
 		p.Renew = "make new ones where the CA's key is, and copy them to all members before any etcd restarts" + seeHelp
-		p.Join = "with etcdctl's member add" + seeHelp
+		p.Join = "with etcdctl's member add --learner" + seeHelp
 	}
 	return &p
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/coreos/go-semver/semver"
 	bolt "go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/authpb"
+	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver/version"
 	"go.etcd.io/etcd/server/v3/lease/leasepb"
 	"go.etcd.io/etcd/server/v3/storage/schema"
@@ -41,6 +42,9 @@ func isValidRecord(bucket, key, value []byte) bool {
 	switch string(bucket) {
 	case schema.Lease.String():
 		return len(key) == numberSize && isValidMessage(value, new(leasepb.Lease))
+	case schema.Members.String(), schema.MembersRemoved.String():
+		_, err := types.IDFromString(string(key))
+		return err == nil
 	case schema.AuthUsers.String():
 		return isValidMessage(value, new(authpb.User))
 	case schema.AuthRoles.String():
@@ -55,8 +59,8 @@ func isValidRecord(bucket, key, value []byte) bool {
 	case is(schema.ClusterDowngradeKeyName):
 		return json.Unmarshal(value, new(version.DowngradeInfo)) == nil
 	case is(schema.ClusterClusterVersionKeyName), is(schema.MetaStorageVersionName):
-		_, err := semver.NewVersion(string(value))
-		return err == nil
+		v, err := semver.NewVersion(string(value))
+		return err == nil && v.Major >= 3
 	}
 	return true
 }

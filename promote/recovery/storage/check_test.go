@@ -175,6 +175,8 @@ func TestRecordsThatEtcdCannotDecode(t *testing.T) {
 		"the version of the storage":  {schema.Meta, "storageVersion", "3.6/0", false},
 		"a downgrade":                 {schema.Cluster, "downgrade", `{"enabled":tsue}`, false},
 		"a downgrade that has ended":  {schema.Cluster, "downgrade", `{"target-version":"","enabled":false}`, true},
+		"a version before v3":         {schema.Cluster, "clusterVersion", "2.5.0", false},
+		"a member's ID":               {schema.Members, "8e9e0\x15c", `{"id":1}`, false},
 		"a member":                    {schema.Members, "1", `{"id":1]`, false},
 		"the record of a new history": {schema.Key, revision, "", true},
 	} {
