@@ -84,7 +84,7 @@ func Check(ctx context.Context, c *console.Console, paths []string, maxAge time.
 func listAll(c *console.Console, paths []string, needsAge bool) (files []*Listed, _ error) {
 	for _, path := range paths {
 		info, err := os.Stat(path)
-		switch remote := parseRemote(path); {
+		switch _, remoteHint := remoteHints(path); {
 		case path == stdio && c.StdinTTY:
 			return nil, console.UsageError(prose.F("name a file, or add a pipe: `%s`", checkPipeline("zstd", "-dc", "FILE")), "standard input is a terminal")
 		case path == stdio || (err == nil && info.Mode().Type() == fs.ModeNamedPipe):
@@ -92,8 +92,8 @@ func listAll(c *console.Console, paths []string, needsAge bool) (files []*Listed
 				return nil, console.UsageError("name a file or a directory, or leave --max-age out", "a pipe has no age")
 			}
 			files = append(files, &Listed{Checked: Checked{File: path}, isPipe: true})
-		case err != nil && remote != nil:
-			return nil, console.UsageError(remote.checkHint(), "%s isn't a path on this machine", path)
+		case err != nil && remoteHint != "":
+			return nil, console.UsageError(remoteHint, "%s isn't a path on this machine", path)
 		case err != nil:
 			return nil, console.UsageError(datadir.Hint(err, path), "%w", err)
 		case info.IsDir():

@@ -41,7 +41,7 @@ type Result struct {
 // Destination is where a backup goes. Call [Open] for one.
 type Destination interface {
 	io.Closer
-	// create returns an empty draft, if there is room for about size bytes.
+	// create returns an empty draft. It may delete leftovers to make room for about size bytes.
 	create(size int64) (*draft, error)
 	// finish delivers a verified draft, and prints the result.
 	finish(ctx context.Context, d *draft, result *Result, saved newBackup, format string) error
@@ -122,6 +122,9 @@ func (r *run) save(ctx context.Context, from *health.Row) error {
 		return err
 	}
 	defer d.discard()
+	if err := d.checkRoom(from.DBSize); err != nil {
+		return d.failure(err)
+	}
 
 	if err := r.download(ctx, d, from); err != nil {
 		return err

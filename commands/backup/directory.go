@@ -10,7 +10,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"syscall"
 	"time"
 
@@ -34,13 +33,13 @@ type directory struct {
 	*console.Console
 	place
 	root   *os.Root
-	shown  string        // the directory, as the operator has typed it
-	drafts []fs.FileInfo // those of other backups, which may still run
+	shown  string   // the directory, as the operator has typed it
+	drafts []string // those of other backups, which may still run
 }
 
 func openDirectory(c *console.Console, path string, keep int) (*directory, error) {
-	if remote := parseRemote(path); remote != nil {
-		return nil, console.UsageError(remote.saveHint(), "%s isn't a path on this machine", path)
+	if hint, _ := remoteHints(path); hint != "" {
+		return nil, console.UsageError(hint, "%s isn't a path on this machine", path)
 	}
 	d := &directory{Console: c, shown: path, place: place{keep: keep}}
 	if info, err := os.Stat(path); err != nil || !info.IsDir() {
@@ -59,7 +58,7 @@ func openDirectory(c *console.Console, path string, keep int) (*directory, error
 		return nil, console.UsageError(prose.F("to create it: `mkdir -p %s`", console.Quote(d.shown)), "the directory %s doesn't exist", d.shown)
 	}
 	if err == nil {
-		err = d.checkWritable()
+		err = datadir.CheckAccess(d.root.Name())
 	}
 	if err != nil {
 		return nil, console.UsageError(datadir.Hint(err, path), "%w", err)
@@ -70,14 +69,6 @@ func openDirectory(c *console.Console, path string, keep int) (*directory, error
 		return nil, console.UsageError(datadir.Hint(err, path), "%w", err)
 	}
 	return d, nil
-}
-
-func (d *directory) checkWritable() error {
-	path, _ := filepath.Abs(d.shown)
-	if err := unix.Access(path, unix.W_OK|unix.X_OK); err != nil {
-		return &fs.PathError{Op: "write to", Path: path, Err: err}
-	}
-	return nil
 }
 
 // list reads the directory. That comes before the member is asked, because a backup that ends later may well have a higher revision.
@@ -95,7 +86,7 @@ func (d *directory) list() error {
 		}
 		switch {
 		case strings.HasPrefix(name, draftPrefix):
-			d.drafts = append(d.drafts, info)
+			d.drafts = append(d.drafts, name)
 		case name == d.file:
 			d.existing = []oldBackup{{name: name, written: info.ModTime()}}
 			d.existing[0].revision, err = d.revisionOf(name)
@@ -136,26 +127,21 @@ func (d *directory) create(size int64) (*draft, error) {
 	next.discard = func() { _, _ = d.root.Remove(next.name), next.file.Close() } // otherwise, a later backup deletes it
 	_ = lock(next.file)                                                          // without locks, the file can't be verified
 
-	next.hasReserve = sync.OnceValue(func() bool { return isOnMembersDisk(next.file) })
 	if next.checkRoom(size) != nil {
 		d.deleteLeftovers(0)
-	}
-	if err := next.checkRoom(size); err != nil {
-		next.discard()
-		return nil, next.failure(err)
 	}
 	return next, nil
 }
 
 // deleteLeftovers deletes the drafts that nobody has locked, unless they have been written within a time.
 func (d *directory) deleteLeftovers(age time.Duration) {
-	for _, info := range d.drafts {
-		file, err := d.root.OpenFile(info.Name(), os.O_RDWR|unix.O_NONBLOCK, 0)
+	for _, name := range d.drafts {
+		file, err := d.root.OpenFile(name, os.O_RDWR|unix.O_NONBLOCK, 0)
 		if err != nil {
 			continue
 		}
-		if (age == 0 || time.Since(info.ModTime()) > age) && lock(file) == nil {
-			_ = d.root.Remove(info.Name())
+		if info, err := file.Stat(); err == nil && (age == 0 || time.Since(info.ModTime()) > age) && lock(file) == nil {
+			_ = d.root.Remove(name)
 		}
 		_ = file.Close()
 	}

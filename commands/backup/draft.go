@@ -33,8 +33,6 @@ type draft struct {
 	name      string     // "" if it is temporary, and has none
 	discard   func()     // closes the file, and deletes it unless it has got its final name
 
-	hasReserve func() bool // reports whether etcd may need the disk; it is only called if room is short
-
 	unchecked int // the bytes that have been written since checkRoom
 }
 
@@ -46,7 +44,6 @@ func newTemporary(c *console.Console) (*draft, error) {
 		return nil, d.failure(err)
 	}
 	d.discard = func() { _ = d.file.Close() }
-	d.hasReserve = func() bool { return true }
 	return d, nil
 }
 
@@ -78,6 +75,9 @@ func (d *draft) checkRoom(size int64) error {
 	}
 	return nil
 }
+
+// hasReserve reports whether etcd may need the draft's disk. That takes a moment, so it is only called if room is short.
+func (d *draft) hasReserve() bool { return d.name == "" || isOnMembersDisk(d.file) }
 
 // sync writes the draft to the disk, unless it is temporary.
 func (d *draft) sync() error {

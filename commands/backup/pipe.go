@@ -55,17 +55,7 @@ func checkForPipe(refusal error, doubt string) error {
 // Close implements Destination.
 func (p *pipe) Close() error { return nil }
 
-func (p *pipe) create(size int64) (*draft, error) {
-	d, err := newTemporary(p.Console)
-	if err != nil {
-		return nil, err
-	}
-	if err := d.checkRoom(size); err != nil {
-		d.discard()
-		return nil, d.failure(err)
-	}
-	return d, nil
-}
+func (p *pipe) create(int64) (*draft, error) { return newTemporary(p.Console) }
 
 func (p *pipe) finish(ctx context.Context, verified *draft, result *Result, saved newBackup, format string) error {
 	if err := checkForPipe(nil, saved.doubt); err != nil {
@@ -88,11 +78,11 @@ func (p *pipe) finish(ctx context.Context, verified *draft, result *Result, save
 	return p.ToStderr().Print(format, result, result.page("to standard output"))
 }
 
-// readPipe copies a pipe, or for "-" standard input, into a temporary file.
-func readPipe(ctx context.Context, c *console.Console, path string) (*os.File, error) {
+// verifyPipe is like Verify for a pipe, or for "-". It returns a temporary file.
+func verifyPipe(ctx context.Context, c *console.Console, path string) (*os.File, *storage.Snapshot, error) {
 	d, err := newTemporary(c)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	err = untilCancelled(ctx, func() error {
 		if path == stdio {
@@ -107,9 +97,11 @@ func readPipe(ctx context.Context, c *console.Console, path string) (*os.File, e
 	})
 	if err != nil {
 		d.discard()
-		return nil, err
+		return nil, nil, err
 	}
-	return d.file, nil
+
+	defer c.Await("checking the file")()
+	return readOrClose(ctx, nameOfInput(path), d.file, storage.VerifySnapshot)
 }
 
 // fill copies a snapshot into a draft. Of anything else, it only copies the beginning, which is enough to refuse it.

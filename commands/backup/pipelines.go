@@ -29,50 +29,40 @@ func mountHint(stem string) prose.Text {
 	return prose.F("let it be verified in TMPDIR, with the same flags: `%s`", savePipeline(">"+console.Quote(stem)))
 }
 
-// remotePath is a path on another machine, as aws and scp write it.
-type remotePath struct{ scheme, host, path string }
-
 var (
-	urlPath = regexp.MustCompile(`^([a-z][a-z0-9+]*)://([^/]*)/*(.*)$`)
-	scpPath = regexp.MustCompile(`^(\w[\w.@-]*):(?:~/)?(.*)$`)
+	// remotePath matches the beginning of a URL, or of a path as scp writes it.
+	remotePath = regexp.MustCompile(`^\w[\w.@+-]*:`)
 	// timeOfDay matches a name whose first colon is that of a time.
 	timeOfDay = regexp.MustCompile(`^[^:]*\d:\d\d`)
 )
 
-// parseRemote returns nil for a local path.
-func parseRemote(text string) *remotePath {
-	if match := urlPath.FindStringSubmatch(text); match != nil {
-		return &remotePath{match[1], match[2], match[3]}
+// remoteHints returns how to save to a path on another machine, and how to check it. Both are "" for a local path.
+func remoteHints(remote string) (save, check prose.Text) {
+	if !remotePath.MatchString(remote) || timeOfDay.MatchString(remote) {
+		return "", ""
 	}
-	if match := scpPath.FindStringSubmatch(text); match != nil && !timeOfDay.MatchString(text) {
-		return &remotePath{"", match[1], match[2]}
+	if object, isS3 := strings.CutPrefix(remote, "s3://"); isS3 {
+		return prose.F("use a pipe, with the same flags: `%s`", savePipeline("| aws s3 cp - "+console.Quote("s3://"+stemOf(object)))),
+			prose.F("check it through a pipe: `%s`", checkPipeline("aws", "s3", "cp", remote, "-"))
 	}
-	return nil
+	if strings.Contains(remote, "://") {
+		return "let `etcdops backup -` write into a pipe, to a program that uploads it under a new name",
+			"let a program download it into a pipe, to `etcdops backup --check -`"
+	}
+
+	host, file, _ := strings.Cut(remote, ":")
+	file = strings.TrimPrefix(file, "~/") // ssh starts there, and a quoted ~ isn't expanded
+	upload := console.Quote("ssh", host, "umask 077; cat >"+console.Quote(stemOf(file)))
+	return prose.F("for a local file, begin with ./; otherwise, use a pipe, with the same flags: `%s`", savePipeline("| "+upload)),
+		prose.F("check it through a pipe: `%s`", checkPipeline("ssh", host, console.Quote("cat", file)))
 }
 
-func (r *remotePath) saveHint() prose.Text {
-	stem, isFile := strings.CutSuffix(r.path, ".db")
-	if !isFile {
-		stem = path.Join(stem, "etcd")
+// stemOf returns the beginning of a new backup's path, for the path of a file or a directory.
+func stemOf(target string) string {
+	if stem, isFile := strings.CutSuffix(target, ".db"); isFile {
+		return stem
 	}
-	switch r.scheme {
-	case "":
-		return prose.F("for a local file, begin with ./; otherwise, use a pipe, with the same flags: `%s`",
-			savePipeline("| "+console.Quote("ssh", r.host, "umask 077; cat >"+console.Quote(stem))))
-	case "s3":
-		return prose.F("use a pipe, with the same flags: `%s`", savePipeline("| aws s3 cp - "+console.Quote("s3://"+r.host+"/"+stem)))
-	}
-	return "let `etcdops backup -` write into a pipe, to a program that uploads it under a new name"
-}
-
-func (r *remotePath) checkHint() prose.Text {
-	switch r.scheme {
-	case "":
-		return prose.F("check it through a pipe: `%s`", checkPipeline("ssh", r.host, console.Quote("cat", r.path)))
-	case "s3":
-		return prose.F("check it through a pipe: `%s`", checkPipeline("aws", "s3", "cp", "s3://"+r.host+"/"+r.path, "-"))
-	}
-	return "let a program download it into a pipe, to `etcdops backup --check -`"
+	return path.Join(target, "etcd")
 }
 
 // unpackers has the programs that print the content of a packed file, by its first bytes. k3s uses zip.

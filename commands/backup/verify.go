@@ -40,16 +40,6 @@ func open(ctx context.Context, path string, read reader) (*os.File, *storage.Sna
 	return readOrClose(ctx, path, file, read)
 }
 
-// verifyPipe is like Verify for a pipe, or for "-". It returns a temporary file.
-func verifyPipe(ctx context.Context, c *console.Console, path string) (*os.File, *storage.Snapshot, error) {
-	file, err := readPipe(ctx, c, path)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer c.Await("checking the file")()
-	return readOrClose(ctx, nameOfInput(path), file, storage.VerifySnapshot)
-}
-
 func nameOfInput(path string) string {
 	if path == stdio {
 		return "standard input"

@@ -156,6 +156,11 @@ func CheckWritable(path string) error {
 		return err
 	}
 	defer dir.Close()
+	return CheckAccess(path)
+}
+
+// CheckAccess is like CheckWritable, but only looks at the permissions. It is for a directory from OpenShared.
+func CheckAccess(path string) error {
 	if err := unix.Access(path, unix.W_OK|unix.X_OK); err != nil {
 		return &fs.PathError{Op: "write to", Path: path, Err: err}
 	}
