@@ -11,6 +11,8 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/dustin/go-humanize"
+
 	"etcdops/commands/console"
 	"etcdops/discover/datadir"
 	"etcdops/promote/recovery/storage"
@@ -86,14 +88,14 @@ func verifyPipe(ctx context.Context, c *console.Console, path string) (*os.File,
 	}
 	err = untilCancelled(ctx, func() error {
 		if path == stdio {
-			return fill(d, c.Stdin)
+			return fill(d, c.Stdin, maxPiped)
 		}
 		source, err := os.Open(path)
 		if err != nil {
 			return console.UsageError(datadir.Hint(err, path), "%w", err)
 		}
 		defer source.Close()
-		return fill(d, source)
+		return fill(d, source, maxPiped)
 	})
 	if err != nil {
 		d.discard()
@@ -105,18 +107,22 @@ func verifyPipe(ctx context.Context, c *console.Console, path string) (*os.File,
 }
 
 // fill copies a snapshot into a draft. Of anything else, it only copies the beginning, which is enough to refuse it.
-func fill(d *draft, source io.Reader) error {
-	var head bytes.Buffer
-	size, err := io.Copy(io.MultiWriter(d, &head), io.LimitReader(source, storage.HeadSize))
-	if err == nil && storage.MayBeDatabase(head.Bytes()) {
-		size, err = io.Copy(d, io.LimitReader(source, maxPiped-size+1))
+func fill(d *draft, source io.Reader, limit int64) error {
+	limited := &io.LimitedReader{R: source, N: limit + 1}
+	head, err := io.ReadAll(io.LimitReader(limited, storage.HeadSize))
+	if err != nil {
+		return console.UsageError("name a file, or add a pipe", "%w", err)
+	}
+	var content io.Reader = bytes.NewReader(head)
+	if storage.MayBeDatabase(head) {
+		content = io.MultiReader(content, limited)
 	}
 
-	switch {
+	switch _, err := io.Copy(d, content); {
 	case err != nil:
 		return d.failure(err)
-	case size > maxPiped-storage.HeadSize:
-		return console.UsageError("save it to a file, and name that", "the pipe has more than 128 GiB")
+	case limited.N == 0:
+		return console.UsageError("save it to a file, and name that", "the pipe has more than %s", humanize.IBytes(uint64(limit)))
 	}
 	return nil
 }

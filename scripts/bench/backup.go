@@ -9,19 +9,24 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"time"
 
+	"github.com/prometheus/procfs"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
 const (
 	backupTime = "time ms"
 	backupHeap = "peak anonymous memory MiB" // the mapped file doesn't count: it is the kernel's cache
+	backupAll  = "the same with child processes"
 	backupSize = "file MB"
 	etcdTools  = "etcdctl, etcdutl"
 )
 
-// backupLimits are the same for all sizes, because the heap must not grow with the file.
+// backupLimits are the same for all sizes, because the command's heap must not grow with the file. That of the
+// child, which runs bbolt's check, grows with the pages.
 var backupLimits = []limit{{metric: backupTime, atMost: 1, of: etcdTools}, {metric: backupHeap, atMost: 32}}
 
 // backup is a load that saves and checks a snapshot of one member. Each round replaces the file of the round before.
@@ -43,19 +48,22 @@ func (load backup) run(ctx context.Context, l *lab, r *result) error {
 	}
 	files := map[string]string{etcdTools: "theirs.db", ours: "ours.db"}
 	return r.turns(ctx, []*variant{{name: etcdTools}, {name: ours}}, func(ctx context.Context, r *result, v *variant) error {
-		began, peak := time.Now(), uint64(0)
+		began := time.Now()
+		var peak, peakOfAll uint64
 		for _, command := range commands[v.name] {
 			p, err := l.start(ctx, "command", command)
 			if err != nil {
 				return err
 			}
-			peak = max(peak, p.waitForPeak())
+			own, all := p.waitForPeak()
+			peak, peakOfAll = max(peak, own), max(peakOfAll, all)
 			if err := p.failure(); err != nil {
 				return err
 			}
 		}
 		r.add(v.name, backupTime, milliseconds(time.Since(began)))
 		r.add(v.name, backupHeap, float64(peak)/(1<<20))
+		r.add(v.name, backupAll, float64(peakOfAll)/(1<<20))
 
 		info, err := os.Stat(filepath.Join(l.dir, files[v.name]))
 		if err == nil {
@@ -97,15 +105,32 @@ func (l *lab) linkTools() (err error) {
 	return err
 }
 
-// waitForPeak blocks until a process has exited, and returns the most anonymous memory that it was seen with, in bytes.
-func (p *process) waitForPeak() (peak uint64) {
+// waitForPeak blocks until a process has exited. It returns the most anonymous memory that it was seen with, in bytes,
+// without and with its children.
+func (p *process) waitForPeak() (own, all uint64) {
 	for {
 		select {
 		case <-p.done:
-			return peak
+			return own, all
 		case <-time.After(10 * time.Millisecond):
 			status, _ := p.memory() // it may just have exited
-			peak = max(peak, status.RssAnon)
+			own = max(own, status.RssAnon)
+			all = max(all, status.RssAnon+p.memoryOfChildren())
 		}
 	}
+}
+
+func (p *process) memoryOfChildren() (bytes uint64) {
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.Process.Pid))
+	for _, list := range lists {
+		text, _ := os.ReadFile(list)
+		for word := range strings.FieldsSeq(string(text)) {
+			pid, _ := strconv.Atoi(word)
+			if child, err := procfs.NewProc(pid); err == nil {
+				status, _ := child.NewStatus()
+				bytes += status.RssAnon
+			}
+		}
+	}
+	return bytes
 }
