@@ -53,7 +53,7 @@ const (
 )
 
 // Check verifies snapshot files, pipes, and our backups in directories, and prints the result in a format. With a maxAge,
-// it only verifies the newest unmarked one, and fails if that is older.
+// it only verifies the newest unmarked one of each directory, and fails if that is older.
 func Check(ctx context.Context, c *console.Console, paths []string, maxAge time.Duration, format string) error {
 	files, err := listAll(c, paths, maxAge > 0)
 	if err != nil {
@@ -62,7 +62,7 @@ func Check(ctx context.Context, c *console.Console, paths []string, maxAge time.
 
 	chosen, tooOld := files, error(nil)
 	if maxAge > 0 {
-		chosen, tooOld = newestUnmarked(files, maxAge)
+		chosen, tooOld = newestOfEachDirectory(files, maxAge)
 	}
 	var failed []*Listed
 	for _, f := range chosen {
@@ -135,19 +135,29 @@ func newListed(path string, info fs.FileInfo) *Listed {
 	return &Listed{Checked: Checked{path, storage.Snapshot{Revision: b.revision, Size: info.Size()}}, Time: b.time().UTC(), Verdict: skipped, backup: b}
 }
 
-// newestUnmarked returns the backup that counts for --max-age, if there is one, and an error unless that is young enough.
-func newestUnmarked(files []*Listed, maxAge time.Duration) ([]*Listed, error) {
-	const hint = "see why the last runs of `etcdops backup` have failed, or have marked their files"
-	for _, f := range slices.Backward(files) {
-		switch age := time.Since(f.Time); {
-		case f.backup.mark != "" || isAfterNow(f.Time, time.Now()):
-		case age > maxAge:
-			return []*Listed{f}, console.Fail(console.ExitFailed, fmt.Errorf("the newest unmarked backup is %s old, which is more than --max-age: %s", console.Duration(age), f.File), hint)
-		default:
-			return []*Listed{f}, nil
+// newestOfEachDirectory returns the backups that count for --max-age, and an error unless each directory has one that is
+// young enough. Directories may belong to different clusters.
+func newestOfEachDirectory(files []*Listed, maxAge time.Duration) (chosen []*Listed, err error) {
+	newest := map[string]*Listed{}
+	for _, f := range files {
+		if f.backup.mark == "" && !isAfterNow(f.Time, time.Now()) {
+			newest[filepath.Dir(f.File)] = f
 		}
 	}
-	return nil, console.Fail(console.ExitFailed, errors.New("each backup is marked as behind or doubtful, or has a time in the future"), "check the clock, and "+hint)
+
+	const hint = "see why the last runs of `etcdops backup` have failed, or have marked their files"
+	for _, f := range files {
+		switch dir := filepath.Dir(f.File); newest[dir] {
+		case nil:
+			err = console.Fail(console.ExitFailed, fmt.Errorf("each backup in %s is marked, or has a time in the future", dir), "check the clock, and "+hint)
+		case f:
+			chosen = append(chosen, f)
+			if age := time.Since(f.Time); age > maxAge {
+				err = console.Fail(console.ExitFailed, fmt.Errorf("the newest unmarked backup is %s old, which is more than --max-age: %s", console.Duration(age), f.File), hint)
+			}
+		}
+	}
+	return chosen, err
 }
 
 // verify sets the verdict.

@@ -130,25 +130,23 @@ func surplusMarked(newest oldBackup, older []oldBackup, keep int) (names []strin
 
 // loss shows that the revision has gone back.
 type loss struct {
-	from oldBackup   // the best backup from before
-	to   []oldBackup // the later ones with a lower revision, the oldest first
+	from oldBackup // the best backup from before
+	to   oldBackup // the first one after it with a lower revision
 }
 
 // findLoss returns nil unless the cluster has had a lower revision since one of the backups at risk. A cluster that has
 // lost its data catches up with new writes, so the backups that have seen the lower revision count too.
 func findLoss(saved newBackup, atRisk, ours []oldBackup) *loss {
+	byAge := slices.SortedFunc(slices.Values(ours), compareTimes)
 	for _, b := range atRisk {
-		// If a backup's time is wrong, it may well be from before.
-		isUndated := isAfterNow(b.time(), saved.began)
-		lower := slices.DeleteFunc(slices.SortedFunc(slices.Values(ours), compareTimes), func(other oldBackup) bool {
-			isLater := isUndated || compareTimes(other, b) > 0
-			return other.mark != behind || other.revision >= b.revision || !isLater
-		})
-		if saved.revision < b.revision {
-			lower = append(lower, oldBackup{name: saved.standardName(behind), revision: saved.revision})
+		isUndated := isAfterNow(b.time(), saved.began) // with a wrong time, it may well be from before
+		for _, other := range byAge {
+			if other.mark == behind && other.revision < b.revision && (isUndated || compareTimes(other, b) > 0) {
+				return &loss{b, other}
+			}
 		}
-		if len(lower) > 0 {
-			return &loss{b, lower}
+		if saved.revision < b.revision {
+			return &loss{b, oldBackup{name: saved.standardName(behind), revision: saved.revision}}
 		}
 	}
 	return nil
@@ -156,21 +154,21 @@ func findLoss(saved newBackup, atRisk, ours []oldBackup) *loss {
 
 // isShownBy reports whether the loss needs a file as its proof. l may be nil.
 func (l *loss) isShownBy(name string) bool {
-	return l != nil && (name == l.from.name || name == l.to[0].name)
+	return l != nil && (name == l.from.name || name == l.to.name)
 }
 
 func (l *loss) outcome(saved newBackup) outcome {
-	before, after := l.from.name, l.to[0].name
+	before := l.from.name
 	if l.from.cluster != "" {
 		before += " and all older backups"
 	}
-	if len(l.to) > 1 {
-		after += fmt.Sprintf(" and each later backup below revision %d", l.from.revision)
-	}
+
+	// Other marked backups may also show the loss, or be ahead of the data that comes back.
 	return outcome{
 		name:      saved.standardName(behind),
-		objection: fmt.Sprintf("the revision has gone back from %d in %s to %d in %s", l.from.revision, l.from.name, l.to[0].revision, l.to[0].name),
-		hint:      prose.F("if the data is lost, see `etcdops help restore`, or accept the loss: move %s away. Once the data is back, move %s away", before, after),
+		objection: fmt.Sprintf("the revision has gone back from %d in %s to %d in %s", l.from.revision, l.from.name, l.to.revision, l.to.name),
+		hint: prose.F("if the data is lost, see `etcdops help restore`, or accept the loss: move %s away. "+
+			"Once the data is back, move %s and this cluster's other %s.db files away", before, l.to.name, behind),
 	}
 }
 

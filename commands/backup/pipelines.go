@@ -26,14 +26,14 @@ func checkPipeline(program ...string) string {
 
 // mountHint is for a mount on which a file can't be verified. stem is the beginning of a file's path there.
 func mountHint(stem string) prose.Text {
-	return prose.F("let it be verified in TMPDIR, with the same flags: `%s`", savePipeline(">"+console.Quote(stem)))
+	return prose.F("let it be verified in TMPDIR, in bash and with the same flags: `%s`", savePipeline(">"+console.Quote(stem)))
 }
 
 var (
 	// remotePath matches the beginning of a URL, or of a path as scp writes it.
 	remotePath = regexp.MustCompile(`^\w[\w.@+-]*:`)
 	// timeOfDay matches a name whose first colon is that of a time.
-	timeOfDay = regexp.MustCompile(`^[^:]*\d:\d\d`)
+	timeOfDay = regexp.MustCompile(`^[^:@]*\d:\d\d`)
 )
 
 // remoteHints returns how to save to a path on another machine, and how to check it. Both are "" for a local path.
@@ -42,7 +42,7 @@ func remoteHints(remote string) (save, check prose.Text) {
 		return "", ""
 	}
 	if object, isS3 := strings.CutPrefix(remote, "s3://"); isS3 {
-		return prose.F("use a pipe, with the same flags: `%s`", savePipeline("| aws s3 cp - "+console.Quote("s3://"+stemOf(object)))),
+		return prose.F("use a pipe, in bash and with the same flags: `%s`", savePipeline("| aws s3 cp - "+console.Quote("s3://"+stemOf(object)))),
 			prose.F("check it through a pipe: `%s`", checkPipeline("aws", "s3", "cp", remote, "-"))
 	}
 	if strings.Contains(remote, "://") {
@@ -53,7 +53,7 @@ func remoteHints(remote string) (save, check prose.Text) {
 	host, file, _ := strings.Cut(remote, ":")
 	file = strings.TrimPrefix(file, "~/") // ssh starts there, and a quoted ~ isn't expanded
 	upload := console.Quote("ssh", host, "umask 077; cat >"+console.Quote(stemOf(file)))
-	return prose.F("for a local file, begin with ./; otherwise, use a pipe, with the same flags: `%s`", savePipeline("| "+upload)),
+	return prose.F("for a local file, begin with ./; otherwise, use a pipe, in bash and with the same flags: `%s`", savePipeline("| "+upload)),
 		prose.F("check it through a pipe: `%s`", checkPipeline("ssh", host, console.Quote("cat", file)))
 }
 

@@ -57,7 +57,7 @@ func readOrClose(ctx context.Context, path string, file *os.File, read reader) (
 }
 
 func readFailure(path string, file *os.File, err error) error {
-	var hint prose.Text = "don't restore it: copy it again from where it was saved, or use another backup"
+	var hint prose.Text = "don't restore it: if it is a copy, copy it again; otherwise, use another backup"
 	switch {
 	case errors.Is(err, storage.ErrInUse):
 		return console.UsageError("to save that member, use `etcdops backup FILE`", "%s: %w", path, err)

@@ -209,25 +209,30 @@ func TestRestoreAsksForTheLog(t *testing.T) {
 	type files = map[string]string
 	for name, test := range map[string]struct {
 		files files
-		flag  string // its value is the data directory, or the usual place of the log
+		flag  string // its value is the data directory, or the usual place of the log; "disk" is --wal-dir with that directory
 		asks  bool
 	}{
-		"no data":                       {files{env: variables, unit: "# --wal-dir=/wal\n"}, "", false},
-		"an empty database":             {files{env: variables, database: ""}, "", false},
-		"a database":                    {files{env: variables, database: "keys"}, "", true},
-		"a database and a config file":  {files{yml: yaml, database: "keys"}, "", true},
-		"a database and a manifest":     {files{kubeadm: pod, database: "keys"}, "", true},
-		"a database without settings":   {files{database: "keys"}, "data-dir", true},
-		"only a snapshot of raft":       {files{env: variables, "a/member/snap/1-1.snap": "members"}, "", true},
-		"the log's directory is empty":  {files{env: variables, database: "keys", "a/member/wal/0.tmp": ""}, "", true},
-		"the log is damaged":            {files{env: variables, database: "keys", "a/member/wal/0-0.wal": ""}, "", false},
-		"the log is said to be lost":    {files{env: variables, database: "keys"}, "wal-dir", false},
-		"the settings have a lost log":  {files{env: variables + "ETCD_WAL_DIR=ROOT/gone\n", database: "keys"}, "", false},
-		"the unit has the log":          {files{env: variables, unit: "ExecStart=etcd --wal-dir=/wal\n"}, "", true},
-		"the unit has it, no settings":  {files{unit: "Environment=ETCD_WAL_DIR=/wal\n"}, "data-dir", true},
-		"the unit isn't the pod's":      {files{kubeadm: pod, unit: "ExecStart=etcd --wal-dir=/wal\n"}, "", false},
-		"the unit has the data":         {files{env: variables, unit: "ExecStart=etcd --data-dir=/b\n"}, "", true},
-		"the unit has it, and the flag": {files{env: variables, unit: "ExecStart=etcd --data-dir=ROOT/a\n"}, "data-dir", false},
+		"no data":                         {files{env: variables, unit: "# --wal-dir=/wal\n"}, "", false},
+		"an empty database":               {files{env: variables, database: ""}, "", false},
+		"a database":                      {files{env: variables, database: "keys"}, "", true},
+		"a database and a config file":    {files{yml: yaml, database: "keys"}, "", true},
+		"a database and a manifest":       {files{kubeadm: pod, database: "keys"}, "", true},
+		"a database without settings":     {files{database: "keys"}, "data-dir", true},
+		"only a snapshot of raft":         {files{env: variables, "a/member/snap/1-1.snap": "members"}, "", true},
+		"the log's directory is empty":    {files{env: variables, database: "keys", "a/member/wal/0.tmp": ""}, "", true},
+		"the log is damaged":              {files{env: variables, database: "keys", "a/member/wal/0-0.wal": ""}, "", false},
+		"the log is said to be lost":      {files{env: variables, database: "keys"}, "wal-dir", false},
+		"the settings have a lost log":    {files{env: variables + "ETCD_WAL_DIR=ROOT/gone\n", database: "keys"}, "", false},
+		"the unit has the log":            {files{env: variables, unit: "ExecStart=etcd --wal-dir=/wal\n"}, "", true},
+		"the unit has it, no settings":    {files{unit: "Environment=ETCD_WAL_DIR=/wal\n"}, "data-dir", true},
+		"the unit isn't the pod's":        {files{kubeadm: pod, unit: "ExecStart=etcd --wal-dir=/wal\n"}, "", false},
+		"the unit has the data":           {files{env: variables, unit: "ExecStart=etcd --data-dir=/b\n"}, "", true},
+		"the flag differs from the unit":  {files{env: variables, unit: "ExecStart=etcd --data-dir=ROOT/ab\n"}, "data-dir", true},
+		"the unit has the same data":      {files{env: variables, unit: "ExecStart=etcd --data-dir ROOT/a/ --name m1\n"}, "", false},
+		"the flag names the log's parent": {files{env: variables, database: "keys", "disk/wal/0-0.wal": ""}, "disk", true},
+		"the flag passes the log by":      {files{env: variables, database: "keys", "a/member/wal/0-0.wal": "", "disk/x": ""}, "disk", true},
+		"the flag names a new disk":       {files{env: variables, database: "keys", "disk/lost+found/x": ""}, "disk", false},
+		"the unit has it, and the flag":   {files{env: variables, unit: "ExecStart=etcd --data-dir=ROOT/a\n"}, "data-dir", false},
 	} {
 		root := t.TempDir()
 		must(t, os.Mkdir(filepath.Join(root, "a"), 0o700))
@@ -241,6 +246,9 @@ func TestRestoreAsksForTheLog(t *testing.T) {
 		if test.flag == "data-dir" {
 			value.Text = filepath.Join(root, "a")
 			cmd.DataDir = value.Text
+		}
+		if test.flag == "disk" {
+			test.flag, value.Text = "wal-dir", filepath.Join(root, "disk")
 		}
 		cmd.Flags = config.Values{test.flag: value}
 

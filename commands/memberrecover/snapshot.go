@@ -121,7 +121,8 @@ func (cmd *command) unitWithDirectories(file *platform.Etcd) string {
 		return ""
 	}
 	unit := platform.UnitWith(cmd.Root, platform.WALDirSetting)
-	if file != nil && !file.IsYAML && !cmd.HasFlag("data-dir") { // a unit can override variables, but not a config file
+	agrees := platform.UnitWith(cmd.Root, platform.SettingOfDataDir(cmd.dataDir)) != ""
+	if file != nil && !file.IsYAML && !agrees { // a unit can override variables, but not a config file
 		unit = cmp.Or(unit, platform.UnitWith(cmd.Root, platform.DataDirSetting))
 	}
 	return unit

@@ -67,6 +67,11 @@ var (
 	WALDirSetting  = regexp.MustCompile(`(?im)^[^#;\n]*wal[-_]dir`)
 )
 
+// SettingOfDataDir is like DataDirSetting for one directory.
+func SettingOfDataDir(dir string) *regexp.Regexp {
+	return regexp.MustCompile(DataDirSetting.String() + `[= "']+(?-i)` + regexp.QuoteMeta(strings.ToValidUTF8(dir, "?")) + `/?(["'\s]|$)`)
+}
+
 // UnitWith returns the operator's file for etcd.service that has a setting, or "". root is as for Find.
 func UnitWith(root string, setting *regexp.Regexp) string {
 	unit := filepath.Join(root, "/etc/systemd/system/etcd.service")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"etcdops/discover/datadir"
@@ -27,11 +28,14 @@ func (r *Recovery) checkLogPlace() error {
 	usual := storage.Paths{DataDir: r.Shown}.WAL()
 	hint := prose.F("give this command etcd's --wal-dir; if etcd has none, and its log is lost, add `%s`", quote.Shell("--wal-dir", usual))
 
-	switch {
+	switch other := r.logNearby(); {
 	case !isMissing, r.Settings.KnowsLog, r.WALDir == usual:
 		return nil
 	case isInterrupted && datadir.Exists(r.WAL()): // that restore has deleted the log
 		return nil
+	case other != "":
+		return refuse(NoLog, prose.F("if etcd uses that log, write `%s`; otherwise, move it away", quote.Shell("--wal-dir", other)),
+			"there is no log in %s, but there is one in %s", r.WALDir, other)
 	case r.WALDir != "" && r.Size() > 0 && !datadir.Exists(r.WALDir): // probably a typing mistake
 		return refuse(NoLog, "correct --wal-dir; if it is right, and the log is lost, create that directory for etcd's user", "there is no directory %s", r.WALDir)
 	case r.WALDir != "":
@@ -42,6 +46,20 @@ func (r *Recovery) checkLogPlace() error {
 		return refuse(NoLog, hint, "%s has a member's data but no log, so its etcd may have a --wal-dir", r.Shown)
 	}
 	return nil
+}
+
+// logNearby returns a directory with a log that a wrong --wal-dir may have meant, or "": the usual one, or one below it.
+func (r *Recovery) logNearby() string {
+	if r.WALDir == "" {
+		return ""
+	}
+	if etcd.FindLog(r.DataDir, "") == nil {
+		return storage.Paths{DataDir: r.Shown}.WAL()
+	}
+	if below, _ := fs.Glob(os.DirFS(r.WALDir), "*/*.wal"); len(below) > 0 {
+		return filepath.Join(r.WALDir, filepath.Dir(below[0]))
+	}
+	return ""
 }
 
 // refuseData returns the refusal of a recovery whose log is missing or doesn't fit. It names the database that can be

@@ -1,14 +1,17 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"strings"
 	"syscall"
 
 	bolt "go.etcd.io/bbolt"
@@ -19,8 +22,9 @@ import (
 // checkerName is the name under which this program only checks the database on its standard input.
 const checkerName = "etcdops-check-snapshot"
 
-// exitCrashed is the exit code of a Go program after a panic or a fault.
-const exitCrashed = 2
+// crashOfDamage matches how Go reports a panic, a wrong pointer or an endless recursion. A lack of threads or of memory
+// has the same exit code, but says nothing about the file.
+var crashOfDamage = regexp.MustCompile(`(?m)^(panic:|unexpected fault address|runtime: (goroutine stack exceeds|pointer|marked free object))`)
 
 // checkerResult is what the checker prints.
 type checkerResult struct {
@@ -43,8 +47,9 @@ func ReadSnapshot(ctx context.Context, file *os.File) (*Snapshot, error) {
 	}
 	child := exec.CommandContext(ctx, program)
 	child.Args = []string{checkerName}
-	child.Env = []string{} // GOTRACEBACK would change how it crashes
-	child.Stdin = file
+	child.Env = []string{"GOMAXPROCS=2"} // it has no work for more threads
+	var crash strings.Builder
+	child.Stdin, child.Stderr = file, &crash
 
 	var result checkerResult
 	output, err := child.Output()
@@ -54,10 +59,11 @@ func ReadSnapshot(ctx context.Context, file *os.File) (*Snapshot, error) {
 	switch {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
-	case child.ProcessState.ExitCode() == exitCrashed:
+	case crashOfDamage.MatchString(crash.String()):
 		return nil, errUnreadable
 	case err != nil: // its cause says nothing about the file
-		return nil, fmt.Errorf("the process that checks it has failed: %s", err.Error())
+		cause, _, _ := strings.Cut(crash.String(), "\n")
+		return nil, fmt.Errorf("the process that checks it has failed: %s", cmp.Or(cause, err.Error()))
 	case result.Damage != "":
 		return nil, result.Damage
 	}

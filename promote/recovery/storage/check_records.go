@@ -3,7 +3,6 @@ package storage
 import (
 	"bytes"
 	"encoding/json"
-	"unicode/utf8"
 
 	"github.com/coreos/go-semver/semver"
 	bolt "go.etcd.io/bbolt"
@@ -35,7 +34,7 @@ func walkBackwards(bucket *bolt.Bucket, visit func(key, value []byte) (isValid b
 
 // isValidRecord reports whether etcd can decode a record that isn't a key's. It panics at its start otherwise
 // (server/storage/schema).
-func isValidRecord(bucket, key, value []byte) bool {
+func (db *database) isValidRecord(bucket, key, value []byte) bool {
 	const numberSize = 8
 	is := func(name []byte) bool { return bytes.Equal(key, name) }
 
@@ -46,7 +45,8 @@ func isValidRecord(bucket, key, value []byte) bool {
 		_, err := types.IDFromString(string(key))
 		return err == nil
 	case schema.AuthUsers.String():
-		return isValidMessage(value, new(authpb.User))
+		needsUTF8 := db.format != "" && db.format != "3.6" // earlier versions accept any bytes in the name of a role
+		return isValidMessage(value, new(authpb.User)) && (!needsUTF8 || proto.Unmarshal(value, new(authpb.User)) == nil)
 	case schema.AuthRoles.String():
 		return isValidMessage(value, new(authpb.Role))
 	}
@@ -96,10 +96,8 @@ func walkFields(encoded []byte, kind protoreflect.MessageDescriptor, visit func(
 func isValidField(field protoreflect.FieldDescriptor, wireType protowire.Type, content []byte) bool {
 	hasLength := wireType == protowire.BytesType
 	switch field.Kind() {
-	case protoreflect.BytesKind:
+	case protoreflect.BytesKind, protoreflect.StringKind:
 		return hasLength
-	case protoreflect.StringKind:
-		return hasLength && utf8.Valid(content)
 	case protoreflect.MessageKind:
 		return hasLength && walkFields(content, field.Message(), func(protowire.Number, []byte) {})
 	default: // etcd's records have no other numbers than varints

@@ -164,7 +164,8 @@ func TestRecordsThatEtcdCannotDecode(t *testing.T) {
 		"a lease that is cut short":   {schema.Lease, lease, "\x08\x87", false},
 		"a lease with a short ID":     {schema.Lease, "\x07", "\x08\x07", false},
 		"a number instead of a key":   {schema.Key, revision, "\x08\x01", false},
-		"a role's name isn't UTF-8":   {schema.AuthUsers, "root", "\x1a\x04\xf2oot", false},
+		"a role's name isn't UTF-8":   {schema.AuthUsers, "root", "\x1a\x04\xf2oot", true},
+		"but from 3.7 on, it must be": {schema.Meta, "storageVersion", "3.7.0", false},
 		"a permission is cut short":   {schema.AuthRoles, "app", "\x12\x02\x12\x05", false},
 		"a short revision of auth":    {schema.Auth, "authRevision", "\x03", false},
 		"a short index":               {schema.Meta, "consistent_index", "\x03", false},
@@ -180,9 +181,24 @@ func TestRecordsThatEtcdCannotDecode(t *testing.T) {
 		"a member":                    {schema.Members, "1", `{"id":1]`, false},
 		"the record of a new history": {schema.Key, revision, "", true},
 	} {
-		database, _ := fullDatabase(t, func(put func(backend.Bucket, []byte, []byte)) { put(test.bucket, []byte(test.key), []byte(test.value)) })
+		database, _ := fullDatabase(t, func(put func(backend.Bucket, []byte, []byte)) {
+			put(schema.AuthUsers, []byte("latin-1"), []byte("\x1a\x04b\xfcro"))
+			put(test.bucket, []byte(test.key), []byte(test.value))
+		})
 		if _, err := verify(t, withChecksum(database)); (err == nil) != test.isValid || (err != nil && !errors.Is(err, ErrBadSource)) {
 			t.Errorf("%s: got %v", name, err)
+		}
+	}
+}
+
+func TestLackOfResourcesIsNoDamage(t *testing.T) {
+	for _, crash := range []string{
+		"runtime: failed to create new OS thread (have 2 already; errno=11)\nfatal error: newosproc\n",
+		"runtime/cgo: pthread_create failed: Resource temporarily unavailable\nSIGABRT: abort\n",
+		"runtime: out of memory: cannot allocate 4194304-byte block (0 in use)\nfatal error: out of memory\n",
+	} {
+		if crashOfDamage.MatchString(crash) {
+			t.Errorf("this counts as damage: %s", crash)
 		}
 	}
 }

@@ -120,7 +120,7 @@ func (s *Snapshot) read(tx *bolt.Tx, size int64) error {
 		if bytes.Equal(name, schema.Key.Name()) {
 			return walkBackwards(bucket, counter.add)
 		}
-		return walkBackwards(bucket, func(key, value []byte) bool { return isValidRecord(name, key, value) })
+		return walkBackwards(bucket, func(key, value []byte) bool { return db.isValidRecord(name, key, value) })
 	})
 	s.Keys = counter.keys
 	return err
