@@ -53,6 +53,7 @@ backup gs://bucket/
 backup nas:/backups
 backup --check s3://bucket/etcd.db
 backup --check nas:/backups/etcd.db
+member recover --snapshot - --dry-run
 restore x.db
 compact
 help topics

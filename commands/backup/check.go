@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -77,7 +76,7 @@ func Check(ctx context.Context, c *console.Console, paths []string, maxAge time.
 	if isOneFile := len(files) == 1 && files[0].File == paths[0]; isOneFile {
 		return cmp.Or(printOne(c, files[0], format), tooOld)
 	}
-	return cmp.Or(c.Print(format, Listing{files}, listPage(files, chosen, failed, c.StdoutWidth)), listFailure(failed), tooOld)
+	return cmp.Or(c.Print(format, Listing{files}, listPage(files, c.StdoutWidth)), listFailure(failed), tooOld)
 }
 
 // listAll returns the files that paths name, the oldest first.
@@ -193,22 +192,27 @@ func printOne(c *console.Console, f *Listed, format string) error {
 	return c.Print(format, f.Checked, console.Page{Verdict: line + "."})
 }
 
-// clusterInName is the part of a standard name that a narrow terminal shows as "*", which a shell understands.
-var clusterInName = regexp.MustCompile(`etcd-[0-9a-f]{16}-`)
+// markMeanings explains the marks below a table.
+var markMeanings = map[string]string{
+	behind:   "-behind: the revision had gone back, so an earlier backup may have more data",
+	doubtful: "-doubtful: saved without a quorum, during CORRUPT, or in a split",
+}
 
 // wideTable is the width from which a table has room for whole names.
 const wideTable = 110
 
-func listPage(files, verified, failed []*Listed, width int) console.Page {
+func listPage(files []*Listed, width int) console.Page {
 	table := console.Table{Header: []string{"NAME", "AGE", "REVISION", "KEYS", "SIZE", "VERDICT"}}
-	page := console.Page{Healthy: len(failed) == 0}
+	var page console.Page
+	counts := map[string]int{}
 	for _, f := range files {
 		name, age, keys := f.File, console.Duration(time.Since(f.Time)), ""
 		if !slices.ContainsFunc(files, func(other *Listed) bool { return filepath.Dir(other.File) != filepath.Dir(f.File) }) {
 			name = filepath.Base(name)
 		}
-		if width > 0 && width < wideTable {
-			name = clusterInName.ReplaceAllString(name, "*")
+		hasOtherCluster := slices.ContainsFunc(files, func(other *Listed) bool { return cmp.Or(other.backup.cluster, f.backup.cluster) != f.backup.cluster })
+		if width > 0 && width < wideTable && !hasOtherCluster { // a shell understands the shorter name
+			name = strings.Replace(name, "etcd-"+f.backup.cluster+"-", "*", 1)
 		}
 		switch {
 		case f.isPipe:
@@ -221,11 +225,19 @@ func listPage(files, verified, failed []*Listed, width int) console.Page {
 		}
 		table.Add(name, age, f.Revision, keys, humanize.Bytes(uint64(f.Size)), f.Verdict)
 		page.Note("", f.Problem)
+		page.Note("", markMeanings[f.backup.mark])
+		counts[f.Verdict]++
 	}
 	table.AlignRight(1, 2, 3, 4)
 
-	page.Tables = []console.Table{table}
-	page.Verdict = console.Textf("%s: %d verified, %d of them intact.", console.Counted(int64(len(files)), "backup"), len(verified), len(verified)-len(failed))
+	var parts []string
+	for _, verdict := range []string{intact, damaged, unreadable, skipped} {
+		if counts[verdict] > 0 {
+			parts = append(parts, fmt.Sprint(counts[verdict], " ", verdict))
+		}
+	}
+	page.Verdict = console.Textf("%s: %s.", console.Counted(int64(len(files)), "backup"), strings.Join(parts, ", "))
+	page.Tables, page.Healthy = []console.Table{table}, counts[damaged]+counts[unreadable] == 0
 	return page
 }
 

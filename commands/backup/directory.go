@@ -55,7 +55,7 @@ func openDirectory(c *console.Console, path string, keep int) (*directory, error
 
 	var err error
 	if d.root, err = datadir.OpenShared(d.shown); errors.Is(err, fs.ErrNotExist) { // perhaps a disk isn't mounted
-		return nil, console.UsageError(prose.F("to create it: `mkdir -p %s`", console.Quote(d.shown)), "the directory %s doesn't exist", d.shown)
+		return nil, console.UsageError(prose.F("if it is on a share, mount that; otherwise, create it: `mkdir -p %s`", console.Quote(d.shown)), "the directory %s doesn't exist", d.shown)
 	}
 	if err == nil {
 		err = datadir.CheckAccess(d.root.Name())

@@ -81,7 +81,8 @@ func unpackHint(path string, file *os.File) prose.Text {
 	}
 	for magic, program := range unpackers {
 		if bytes.HasPrefix(head, []byte(magic)) {
-			return prose.F("it is compressed, so unpack it for a restore; to check it: `%s`", checkPipeline(program[0], program[1], path))
+			return prose.F("it is compressed; for a restore, unpack it: `(umask 077; %s >unpacked.db)`; to check it: `%s`",
+				console.Quote(program[0], program[1], path), checkPipeline(program[0], program[1], path))
 		}
 	}
 	return "if it is compressed or encrypted, unpack it first; otherwise, use another backup"

@@ -34,7 +34,9 @@ func open(ctx context.Context, path string, read reader) (*os.File, *storage.Sna
 		return nil, nil, console.UsageError("name one snapshot file", "%s isn't a regular file", path)
 	}
 	file, err := os.Open(path)
-	if err != nil {
+	if _, remote := remoteHints(path); err != nil && (remote != "" || path == stdio) {
+		return nil, nil, console.UsageError("save the snapshot to a local file, and name that", "%s isn't a file on this machine", path)
+	} else if err != nil {
 		return nil, nil, console.UsageError(datadir.Hint(err, path), "%w", err)
 	}
 	return readOrClose(ctx, path, file, read)

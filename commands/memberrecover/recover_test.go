@@ -231,6 +231,8 @@ func TestRestoreAsksForTheLog(t *testing.T) {
 		"the unit has the same data":      {files{env: variables, unit: "ExecStart=etcd --data-dir ROOT/a/ --name m1\n"}, "", false},
 		"the flag names the log's parent": {files{env: variables, database: "keys", "disk/wal/0-0.wal": ""}, "disk", true},
 		"the flag passes the log by":      {files{env: variables, database: "keys", "a/member/wal/0-0.wal": "", "disk/x": ""}, "disk", true},
+		"the unit's log isn't lost":       {files{env: variables, database: "keys", unit: "ExecStart=etcd --wal-dir ROOT/w\n", "w/0-0.wal": ""}, "wal-dir", true},
+		"the unit's log is another's":     {files{env: variables, unit: "ExecStart=etcd --wal-dir ROOT/w\n", "w/0-0.wal": ""}, "wal-dir", false},
 		"the flag names a new disk":       {files{env: variables, database: "keys", "disk/lost+found/x": ""}, "disk", false},
 		"the unit has it, and the flag":   {files{env: variables, unit: "ExecStart=etcd --data-dir=ROOT/a\n"}, "data-dir", false},
 	} {

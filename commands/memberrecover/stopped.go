@@ -71,7 +71,7 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 		return nil, err
 	}
 	if m.Snapshot != nil {
-		m.Settings.Unit = cmd.unitWithDirectories(file)
+		cmd.addUnit(m, file)
 		m.Settings.KnowsLog = m.WALDir != "" && !cmd.HasFlag("wal-dir", config.FileFlag) // nobody has typed it just now
 	}
 	if m.Inspector, err = cmd.inspector(ctx, file); err != nil {

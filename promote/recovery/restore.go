@@ -55,6 +55,7 @@ type Settings struct {
 
 	KnowsLog bool   // the member's own settings say where its log is, so a missing log is lost
 	Unit     string // a file of systemd that may give etcd other directories
+	UnitsLog string // its --wal-dir; "" if that is unknown
 }
 
 // QuotaFlag is the name of etcd's setting for Settings.Quota.

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"os"
@@ -27,37 +28,43 @@ func (r *Recovery) checkLogPlace() error {
 	_, isInterrupted := r.OldData()
 	usual := storage.Paths{DataDir: r.Shown}.WAL()
 	hint := prose.F("give this command etcd's --wal-dir; if etcd has none, and its log is lost, add `%s`", quote.Shell("--wal-dir", usual))
+	if r.Settings.UnitsLog != "" {
+		hint = prose.F("if that unit starts this member, add `%s`; for another member, add `%s`", quote.Shell("--wal-dir", r.Settings.UnitsLog), quote.Shell("--wal-dir", usual))
+	}
 
 	switch other := r.logNearby(); {
-	case !isMissing, r.Settings.KnowsLog, r.WALDir == usual:
+	case !isMissing, r.Settings.KnowsLog:
 		return nil
 	case isInterrupted && datadir.Exists(r.WAL()): // that restore has deleted the log
 		return nil
 	case other != "":
 		return refuse(NoLog, prose.F("if etcd uses that log, write `%s`; otherwise, move it away", quote.Shell("--wal-dir", other)),
-			"there is no log in %s, but there is one in %s", r.WALDir, other)
+			"there is no log in %s, but there is one in %s", cmp.Or(r.WALDir, r.Shown), other)
+	case r.WALDir == usual:
+		return nil
 	case r.WALDir != "" && r.Size() > 0 && !datadir.Exists(r.WALDir): // probably a typing mistake
 		return refuse(NoLog, "correct --wal-dir; if it is right, and the log is lost, create that directory for etcd's user", "there is no directory %s", r.WALDir)
 	case r.WALDir != "":
 		return nil
 	case r.Settings.Unit != "":
-		return refuse(NoLog, "check --data-dir, and "+hint, "there is no log in %s, and %s may name other directories", r.Shown, r.Settings.Unit)
+		return refuse(NoLog, "check --data-dir; "+hint, "there is no log in %s, and %s may name other directories", r.Shown, r.Settings.Unit)
 	case r.Size() > 0:
 		return refuse(NoLog, hint, "%s has a member's data but no log, so its etcd may have a --wal-dir", r.Shown)
 	}
 	return nil
 }
 
-// logNearby returns a directory with a log that a wrong --wal-dir may have meant, or "": the usual one, or one below it.
+// logNearby returns a directory with a log that may be the member's, or "". That is the usual one, the unit's, or one
+// below a --wal-dir that only names the mount point.
 func (r *Recovery) logNearby() string {
-	if r.WALDir == "" {
-		return ""
-	}
 	if etcd.FindLog(r.DataDir, "") == nil {
 		return storage.Paths{DataDir: r.Shown}.WAL()
 	}
-	if below, _ := fs.Glob(os.DirFS(r.WALDir), "*/*.wal"); len(below) > 0 {
-		return filepath.Join(r.WALDir, filepath.Dir(below[0]))
+	if r.Settings.UnitsLog != "" && r.Size() > 0 && etcd.FindLog("", r.Settings.UnitsLog) == nil {
+		return r.Settings.UnitsLog
+	}
+	if below, _ := fs.Glob(os.DirFS(r.WAL()), "*/*.wal"); len(below) > 0 {
+		return filepath.Join(r.WAL(), filepath.Dir(below[0]))
 	}
 	return ""
 }

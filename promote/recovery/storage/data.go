@@ -138,7 +138,15 @@ func Read(p Paths) (d *Data, err error) {
 
 	d.ID, d.ClusterID = member.MemberID(d.log.ids.GetNodeID()), member.ClusterID(d.log.ids.GetClusterID())
 	d.Version, d.Revision, d.Alarms = d.db.version, d.db.revision, d.db.alarms
-	return d, d.readMembers()
+	if err := d.readMembers(); err != nil {
+		return nil, err
+	}
+
+	// Damage in the middle of a log looks like its end. No other member can send the rest, so etcd would skip that many writes.
+	if isAlone := len(d.Members) == 1; isAlone && d.db.applied > d.log.lastIndex() {
+		return nil, fmt.Errorf("the log is damaged: it ends at entry %d, but the database has %d", d.log.lastIndex(), d.db.applied)
+	}
+	return d, nil
 }
 
 // maxUnlogged is far more entries than a follower applies before they are in its log.
