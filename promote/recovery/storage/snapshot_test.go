@@ -59,12 +59,17 @@ func withChecksum(database []byte) []byte {
 
 func verify(t *testing.T, content []byte) (*Snapshot, error) {
 	t.Helper()
+	return VerifySnapshot(t.Context(), fileWith(t, content))
+}
+
+func fileWith(t *testing.T, content []byte) *os.File {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "backup.db")
 	check(t, os.WriteFile(path, content, 0o600))
 	file, err := os.Open(path)
 	check(t, err)
-	defer file.Close()
-	return VerifySnapshot(t.Context(), file)
+	t.Cleanup(func() { file.Close() })
+	return file
 }
 
 // randomHistory returns 200 puts and deletions from revision 2 on, and the number of keys that remain.
@@ -101,7 +106,8 @@ func TestSnapshotCountsKeysDuringCompactions(t *testing.T) {
 		records = compact(records, c.finished, c.finished)
 		records = compact(records, c.scheduled, random.Int64N(c.scheduled+1))
 
-		s, err := verify(t, withChecksum(databaseOf(t, records, c)))
+		var s Snapshot
+		err := viewSnapshot(fileWith(t, databaseOf(t, records, c)), s.read) // without a process for each seed
 		if err != nil || s.Keys != keys || s.Revision != 201 {
 			t.Errorf("seed %d, %+v: got %+v, %v; want %d keys at revision 201", seed, c, s, err, keys)
 		}
