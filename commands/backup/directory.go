@@ -118,7 +118,6 @@ func (d *directory) Close() error { return d.root.Close() }
 func (d *directory) path(name string) string { return filepath.Join(d.shown, name) }
 
 func (d *directory) create(size int64) (*draft, error) {
-	d.deleteLeftovers(leftoverAge)
 	next := &draft{dir: d.path("."), name: draftPrefix + rand.Text(), elsewhere: mountHint(d.path("etcd"))}
 	var err error
 	if next.file, err = d.root.OpenFile(next.name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600); err != nil {
@@ -127,20 +126,24 @@ func (d *directory) create(size int64) (*draft, error) {
 	next.discard = func() { _, _ = d.root.Remove(next.name), next.file.Close() } // otherwise, a later backup deletes it
 	_ = lock(next.file)                                                          // without locks, the file can't be verified
 
+	// The new file's time is that of the share's own clock, which may differ from this machine's.
+	if info, err := next.file.Stat(); err == nil {
+		d.deleteLeftovers(info.ModTime().Add(-leftoverAge))
+	}
 	if next.checkRoom(size) != nil {
-		d.deleteLeftovers(0)
+		d.deleteLeftovers(time.Time{})
 	}
 	return next, nil
 }
 
-// deleteLeftovers deletes the drafts that nobody has locked, unless they have been written within a time.
-func (d *directory) deleteLeftovers(age time.Duration) {
+// deleteLeftovers deletes the drafts that nobody has locked or written since a time. If that is zero, only the locks count.
+func (d *directory) deleteLeftovers(since time.Time) {
 	for _, name := range d.drafts {
 		file, err := d.root.OpenFile(name, os.O_RDWR|unix.O_NONBLOCK, 0)
 		if err != nil {
 			continue
 		}
-		if info, err := file.Stat(); err == nil && (age == 0 || time.Since(info.ModTime()) > age) && lock(file) == nil {
+		if info, err := file.Stat(); err == nil && (since.IsZero() || info.ModTime().Before(since)) && lock(file) == nil {
 			_ = d.root.Remove(name)
 		}
 		_ = file.Close()

@@ -20,7 +20,9 @@ func TestDraftWrittenSinceTheListingStays(t *testing.T) {
 	running, killed := filepath.Join(dir, draftPrefix+"RUNNING"), filepath.Join(dir, draftPrefix+"KILLED")
 	for _, path := range []string{running, killed} {
 		check(os.WriteFile(path, nil, 0o600))
-		check(os.Chtimes(path, time.Time{}, time.Now().Add(-2*leftoverAge)))
+		info, err := os.Stat(path)
+		check(err)
+		check(os.Chtimes(path, time.Time{}, info.ModTime().Add(-2*leftoverAge)))
 	}
 	d, err := openDirectory(nil, dir, 0)
 	check(err)
