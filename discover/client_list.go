@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -66,20 +65,5 @@ func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName st
 	}
 
 	id = member.ClusterID(list.Header.GetClusterId())
-	members = member.FromEtcd(id, list.Members)
-	if mayBeElsewhere(members, clientURL) {
-		if _, isProxy, _ := remote.Identify(listCtx, c); !isProxy {
-			members[0].Endpoint = clientURL
-		}
-	}
-	return id, members, answer, nil
-}
-
-// mayBeElsewhere reports whether a stock etcd has answered at clientURL, although it advertises only other, local URLs.
-func mayBeElsewhere(members []member.Member, clientURL string) bool {
-	_, port := member.HostPort([]string{clientURL})
-	isSame := func(own string) bool {
-		return own == clientURL || (member.IsDefaultURL(own) && member.IsDefaultURL(clientURL) && strings.HasSuffix(own, ":"+port))
-	}
-	return member.IsStock(members...) && member.OnlyLocal(members[0].ClientURLs...) && !slices.ContainsFunc(members[0].ClientURLs, isSame)
+	return id, member.FromEtcd(id, list.Members), answer, nil
 }

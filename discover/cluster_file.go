@@ -62,8 +62,8 @@ func (f *clusterFile) source() choice.Source {
 	}
 	switch {
 	case !saved.IsClient:
-	case len(f.Endpoints) > 0 && mayBeElsewhere([]member.Member{{PeerURLs: f.PeerURLs, ClientURLs: f.ClientURLs}}, f.Endpoints[0]):
-		saved.URLs = f.Endpoints // releases up to 0.5.0 saved the URLs that member.Member.Endpoint replaces
+	case len(f.Endpoints) > 0 && member.IsStock(member.Member{PeerURLs: f.PeerURLs}) && slices.ContainsFunc(f.ClientURLs, member.IsDefaultURL):
+		saved.URLs, saved.Assumed = f.Endpoints, f.Endpoints // releases up to 2.0.0 saved localhost also for another machine's etcd
 	default: // the endpoints come first, because the advertised URLs may never have worked here
 		saved.URLs = member.AppendNew(slices.Clone(f.Endpoints), f.ClientURLs...)
 	}

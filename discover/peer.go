@@ -62,6 +62,10 @@ func (a asker) askOne(ctx context.Context, target choice.Target) choice.Answer {
 		}
 	}
 
+	if err := a.locateStock(ctx, target, answer.Members); err != nil {
+		answer.ClusterID, answer.Members, answer.Err = 0, nil, err
+	}
+
 	answer.IsHidden = answer.Err == nil && len(answer.Members) == 0
 	answer.IsNotNear = errors.Is(answer.Err, dial.ErrNotNear)
 	answer.IsUnexpected = a.config.Expected != nil && a.config.Expected.WhyNot(target.URL, answer.Members) != ""

@@ -151,7 +151,7 @@ func clientURLs(members []member.Member) []ClientURL {
 			case !usable: // the member's reason applies to all its URLs
 			case err != nil:
 				row.Used, row.Why = false, prose.OfError(err)
-			case m.Endpoint != "":
+			case m.Endpoint != "", m.IsElsewhere && member.OnlyLocal(rawURL):
 				row.Used, row.Why = false, member.WhyLocal
 			case !slices.Contains(m.OwnURLs(members), rawURL):
 				row.Used, row.Why = false, member.WhyShared

@@ -122,6 +122,7 @@ func (c Config) readRegistry(ctx context.Context, q choice.Question, report *Sou
 	}
 
 	found = c.peerSource(q.Source, choice.LookedUp, nil)
+	found.IsRegistry = true
 	if report.Registry, err = service.Await(ctx, c.BootstrapWait, c.Waiting); err == nil {
 		report.Reason = report.Registry.Progress()
 		found.URLs, err = report.Registry.PeerURLs()
@@ -158,6 +159,9 @@ func (s *search) readFile() choice.File {
 		file.State = choice.ForSameFlags
 		if len(saved.Endpoints) == 0 { // older files don't list them
 			saved.Endpoints = s.config.Endpoints
+		}
+		if s.savesWrongLocalhost(saved) {
+			saved.PeerURLs = nil
 		}
 	}
 	file.Source = saved.source()

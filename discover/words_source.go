@@ -178,7 +178,7 @@ func (s *search) whyNoList(attempt choice.Attempt, chosen choice.Choice) prose.T
 		peer := attempt.Peers.Of(choice.Target{URL: url, Access: attempt.Access})
 		causes[i] = s.describePeer(*peer, chosen).Reason
 	}
-	return groupByCause(attempt.URLs, causes)
+	return cmp.Or(groupByCause(attempt.URLs, causes), "it only has localhost, where another etcd may answer") // see savesWrongLocalhost
 }
 
 // printable is remote.Printable for a text with commands.

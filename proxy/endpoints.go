@@ -23,6 +23,7 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 		for _, raw := range m.ClientURLs {
 			e := member.Endpoint{URL: raw, MemberID: m.ID, MemberName: m.Name}
 			_, err := member.ParseURL(raw)
+			isLocal := m.Endpoint != "" || (m.IsElsewhere && member.OnlyLocal(raw)) // another stock etcd may answer there
 			switch {
 			case list.StrayOf != 0:
 				e.Reason, e.Why = member.UnusedStray, member.WhyNotChosen
@@ -32,11 +33,11 @@ func (l *MemberList) endpoints(list member.List) (endpoints []member.Endpoint) {
 				e.Reason, e.Why = member.UnusedOtherHalf, member.WhyOtherHalf
 			case err != nil:
 				e.Reason, e.Why = member.UnusedUnreadable, prose.OfError(err)
-			case m.Endpoint == "" && !slices.Contains(m.OwnURLs(list.Members), raw):
+			case !isLocal && !slices.Contains(m.OwnURLs(list.Members), raw):
 				e.Reason, e.Shared, e.Why = member.UnusedDuplicate, true, member.WhyShared
 			case s != nil && s.isOwnURL(raw):
 				s.dropOwnAddress(&e, m)
-			case m.Endpoint != "":
+			case isLocal:
 				e.Reason, e.Why = member.UnusedUnreachable, member.WhyLocal
 			case list.OnlyTLS && !member.UsesTLS(raw):
 				e.Reason, e.Why = member.UnusedNoTLS, member.WhyNoTLS

@@ -32,8 +32,7 @@ type fakeCluster struct {
 	t  *testing.T
 	mu sync.Mutex
 
-	source   string // the URL in the agent's settings
-	listener string // its client URL
+	source string // the URL in the agent's settings
 
 	members   health.Rows
 	on        events
@@ -103,7 +102,7 @@ func (f *fakeCluster) discover(context.Context, struct{}) (control.Discovery, er
 }
 
 func (f *fakeCluster) report(context.Context, struct{}) (admin.Report, error) {
-	return admin.Report{Status: admin.Status{Version: "1.3.0", ListenClientURLs: []string{f.listener}}}, nil
+	return admin.Report{Status: admin.Status{Version: "1.3.0"}}, nil
 }
 
 func (f *fakeCluster) read(_ context.Context, r control.MembersRequest) (control.Members, error) {

@@ -150,7 +150,7 @@ func isRecovering(file *platform.Etcd) bool {
 }
 
 func memberOf(row *health.Row) member.Member {
-	return member.Member{ID: row.ID, Name: row.Name, PeerURLs: row.PeerURLs, ClientURLs: row.ClientURLs}
+	return member.Member{ID: row.ID, Name: row.Name, PeerURLs: row.PeerURLs, ClientURLs: row.ClientURLs, IsElsewhere: row.IsElsewhere}
 }
 
 // blockerOf returns the proxy that listens at a member's address, or nil.

@@ -219,29 +219,12 @@ func (t *Target) CheckStock(ctx context.Context, members health.Rows) error {
 	m := members[0]
 	own := addressesOf(ctx, slices.Concat([]string{m.AnsweredAt}, m.ClientURLs, m.PeerURLs))
 	named, err := t.namedOtherThan(ctx, own)
-	if err != nil {
+	if err != nil || len(named) == 0 {
 		return err
 	}
-	for _, url := range named {
-		if !t.finder.isProxyFor(ctx, url, own) {
-			return console.UsageError(
-				prose.F("for this machine's, use `%s`; for another one, use --endpoints with its own client URL", console.Quote("--endpoints", m.AnsweredAt)),
-				"can't tell the etcd behind %s from the one at %s: all etcds with the default peer URL have the same IDs", url, m.AnsweredAt)
-		}
-	}
-	return nil
-}
-
-// isProxyFor reports whether a URL leads to a proxy on this machine whose sources only name these addresses.
-func (f Finder) isProxyFor(ctx context.Context, url string, addresses []string) bool {
-	return slices.ContainsFunc(f.search(ctx).proxies, func(p foundAgent) bool {
-		if !p.Ask(ctx) || p.Forbidden || !reachesListener(ctx, p.ListenClientURLs, []string{url}) {
-			return false
-		}
-		a := &Agent{Registration: p.Registration, finder: f.Quiet()}
-		others, err := a.target(ctx, new(config.Config)).namedOtherThan(ctx, addresses)
-		return err == nil && len(others) == 0
-	})
+	return console.UsageError(
+		prose.F("for this machine's, use `%s`; for another one, use --endpoints with its own client URL", console.Quote("--endpoints", m.AnsweredAt)),
+		"can't tell the etcd behind %s from the one at %s: all etcds with the default peer URL have the same IDs", named[0], m.AnsweredAt)
 }
 
 // namedOtherThan returns the URLs in the target's sources that lead to none of these addresses: see addressesOf.

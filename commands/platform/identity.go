@@ -29,6 +29,9 @@ func (e *Etcd) ListsItself() bool {
 
 // Is reports whether the file describes this member.
 func (e *Etcd) Is(m member.Member) bool {
+	if m.IsElsewhere { // the localhost in its URLs isn't this machine's
+		m.PeerURLs, m.ClientURLs = nil, distinctive(m.ClientURLs)
+	}
 	name, clientURLs := e.values["name"].Text, e.clientURLs()
 	if shareURL(distinctive(e.PeerURLs()), m.PeerURLs) || e.wasEditedFor(m) {
 		return true

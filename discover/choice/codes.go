@@ -43,15 +43,16 @@ const (
 
 // The codes of an answer that doesn't count.
 const (
-	Failed       PeerCode = "failed"       // see Answer.Err
-	Unidentified PeerCode = "unidentified" // nothing shows that the last resort leads to the configured cluster
-	Unexpected   PeerCode = "unexpected"   // see Answer.IsUnexpected
-	WrongScheme  PeerCode = "wrong scheme" // it is Unidentified or Unexpected, but lists its own address with http
-	OtherCluster PeerCode = "other cluster"
-	StrayMember  PeerCode = "stray member"
-	ListsBanned  PeerCode = "lists banned"
-	OtherHalf    PeerCode = "other half"
-	Behind       PeerCode = "behind"
+	Failed        PeerCode = "failed"       // see Answer.Err
+	Unidentified  PeerCode = "unidentified" // nothing shows that the last resort leads to the configured cluster
+	Unexpected    PeerCode = "unexpected"   // see Answer.IsUnexpected
+	WrongScheme   PeerCode = "wrong scheme" // it is Unidentified or Unexpected, but lists its own address with http
+	OtherCluster  PeerCode = "other cluster"
+	StrayMember   PeerCode = "stray member"
+	NotRegistered PeerCode = "not registered" // it is this machine's stock etcd, at a URL from a discovery service
+	ListsBanned   PeerCode = "lists banned"
+	OtherHalf     PeerCode = "other half"
+	Behind        PeerCode = "behind"
 )
 
 // The codes of a URL that wasn't asked.

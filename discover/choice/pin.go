@@ -121,6 +121,8 @@ func (s *search) judgeAgain(pin Pin, source Source, first ...Answer) {
 // OtherCluster, these codes are no sign that our cluster was replaced.
 func (s *search) doubtAbout(a Answer, via Source) (doubt PeerCode) {
 	switch {
+	case via.IsRegistry && a.ClusterID == member.StockClusterID && member.IsDefaultURL(a.URL):
+		return NotRegistered // etcd derives the IDs of a registered member from the registry's token
 	case s.hasOurID(a, via):
 		return ""
 	case via.Kind == LastResort && !s.listsConfiguredPeer(a):

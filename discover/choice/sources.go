@@ -14,6 +14,7 @@ type Source struct {
 	Kind SourceKind
 	URLs []string // empty until a LookedUp source has been read
 	Access
+	IsRegistry bool // the URLs are from a discovery service
 
 	Given   []string // client URLs from the operator; the proxy uses them if the advertised ones don't work
 	Assumed []string // client URLs that stand in for the members if auth hides the list

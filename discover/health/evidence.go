@@ -182,6 +182,9 @@ type Row struct {
 	// AdvertisesProxy means that its client URLs lead back to the proxy that was asked. LocalURL is then set, too.
 	AdvertisesProxy bool `json:"advertises_proxy,omitempty"`
 
+	// IsElsewhere means that it is the stock etcd of another machine: see member.Member.
+	IsElsewhere bool `json:"elsewhere,omitempty"`
+
 	Observation
 
 	Promoting bool `json:"promoting,omitempty"` // the proxy that was asked is becoming this member, or leaving it

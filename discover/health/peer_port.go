@@ -107,7 +107,7 @@ func canAskPeerPort(m member.Member, members []member.Member) bool {
 	if len(m.PeerURLs) == 0 { // auth hides the member list
 		return false
 	}
-	if m.Endpoint != "" { // the member's advertised URLs don't work from here
+	if m.Endpoint != "" || m.IsElsewhere { // its peer URL is localhost, where another stock etcd may answer
 		return false
 	}
 

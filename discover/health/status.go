@@ -23,7 +23,7 @@ func RowsOf(members []member.Member) (rows Rows) {
 func newRow(m member.Member) Row {
 	row := Row{
 		ID: m.ID, Name: m.Name, Status: member.Unknown, Role: RoleVoter, DBSize: DBSizeUnknown,
-		PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs,
+		PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsElsewhere: m.IsElsewhere,
 	}
 	row.Used, row.Why = m.Usable()
 	if m.IsLearner {

@@ -11,8 +11,11 @@ import (
 func AskableURLs(members []Member, ofClients bool) (voters, others []string) {
 	for _, m := range members {
 		urls := m.PeerURLs
-		if ofClients {
+		switch {
+		case ofClients:
 			urls = m.OwnURLs(members)
+		case m.PeerEndpoint != "", m.IsElsewhere:
+			urls = []string{m.PeerEndpoint} // if it is empty, there is no peer URL to ask
 		}
 		for _, raw := range urls {
 			askable, err := ParsePeerURL(raw)
@@ -29,10 +32,13 @@ func AskableURLs(members []Member, ofClients bool) (voters, others []string) {
 	return voters, others
 }
 
-// ClientURLsOf returns all client URLs of the members, without duplicates.
+// ClientURLsOf returns all client URLs that may lead to the members, without duplicates.
 func ClientURLsOf(members []Member) (urls []string) {
 	for _, m := range members {
-		urls = AppendNew(urls, slices.Concat(m.ClientURLs, m.OwnURLs(members))...)
+		if !m.IsElsewhere {
+			urls = AppendNew(urls, m.ClientURLs...)
+		}
+		urls = AppendNew(urls, m.OwnURLs(members)...)
 	}
 	return urls
 }

@@ -26,9 +26,10 @@ type Member struct {
 	IsLearner  bool      `json:"is_learner"`
 	ServerName string    `json:"-"` // the name that certificates at ClientURLs must have; "" = the host
 
-	// Endpoint is the URL that the operator gave for a stock etcd whose ClientURLs only work on its own machine, or "".
-	// It is used in their place, because another etcd with the same IDs may answer at them here. See IsStock.
-	Endpoint string `json:"-"`
+	// These are only set for a stock etcd, because another one with the same IDs may answer at localhost. See IsStock.
+	Endpoint     string `json:"-"` // the URL that the operator gave, in place of ClientURLs that are all local; may be ""
+	PeerEndpoint string `json:"-"` // the URL at which it has answered, in place of its peer URL; may be ""
+	IsElsewhere  bool   `json:"-"` // it may be on another machine, so none of its local URLs may be used here
 }
 
 // List is the member list of a cluster.

@@ -65,15 +65,18 @@ func UsesTLS(raw string) bool {
 // These explain why OwnURLs leaves out a URL.
 const (
 	WhyShared = "several members advertise this URL, so their own URLs are used"
-	WhyLocal  = "the URL only works on the member's machine, so the given endpoint is used"
+	WhyLocal  = "the URL only works on the member's machine, so another one is used"
 )
 
 // OwnURLs returns the member's client URLs without those that it shares with other members of the list, such as the URL
 // of a load balancer. If no valid URL would be left, it returns all client URLs. If m.Endpoint is set, it returns only
-// that URL.
+// that URL. With m.IsElsewhere, it leaves out the local URLs.
 func (m Member) OwnURLs(members []Member) []string {
-	if m.Endpoint != "" {
+	switch {
+	case m.Endpoint != "":
 		return []string{m.Endpoint}
+	case m.IsElsewhere:
+		return slices.DeleteFunc(slices.Clone(m.ClientURLs), func(raw string) bool { return OnlyLocal(raw) })
 	}
 	own := slices.DeleteFunc(slices.Clone(m.ClientURLs), func(raw string) bool { return Advertisers(members, raw) > 1 })
 	if slices.ContainsFunc(own, func(raw string) bool { _, err := ParseURL(raw); return err == nil }) {
