@@ -53,6 +53,13 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 	installed := f.memberFiles()
 	addPlatform(answer, installed)
 	markForced(members, slices.Concat(files, installed))
+	if where := platform.ForcedByUnit(f.Root); where != "" { // a unit may not say which member it starts
+		for _, here := range answer.Here(ctx) {
+			if m := members.ByID(here.ID); m != nil {
+				m.ForcedBy = cmp.Or(m.ForcedBy, where)
+			}
+		}
+	}
 
 	for _, file := range files {
 		for _, m := range members {

@@ -12,7 +12,6 @@ import (
 	"etcdops/commands/console"
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
-	"etcdops/discover/userfile"
 )
 
 // DataDir returns the member's data directory, or "" if it is unknown.
@@ -60,30 +59,6 @@ func (e *Etcd) WALDir() string { return e.values["wal-dir"].Text }
 
 // Quota returns the member's --quota-backend-bytes, or "".
 func (e *Etcd) Quota() string { return e.values["quota-backend-bytes"].Text }
-
-// These match a line of a unit that sets etcd's data directory or that of its log, as a flag or as a variable. They
-// capture a value that needs no expansion.
-var (
-	DataDirSetting = regexp.MustCompile(`(?im)^[^#;\n]*data[-_]dir` + plainPath)
-	WALDirSetting  = regexp.MustCompile(`(?im)^[^#;\n]*wal[-_]dir` + plainPath)
-)
-
-const plainPath = `(?:[= "']+(/[\w./-]*[\w.-])/?(?:["'\s]|$))?`
-
-// UnitWith returns the operator's file for etcd.service that has a setting, and the setting's path if that is plain. Both
-// may be "". root is as for Find.
-func UnitWith(root string, setting *regexp.Regexp) (file, value string) {
-	unit := filepath.Join(root, "/etc/systemd/system/etcd.service")
-	dropIns, _ := filepath.Glob(unit + ".d/*.conf")
-	slices.Reverse(dropIns) // the last one wins
-	for _, path := range append(dropIns, unit) {
-		text, _ := userfile.ReadStored(path, userfile.TextLimit)
-		if match := setting.FindSubmatch(text); match != nil {
-			return path, string(match[1])
-		}
-	}
-	return "", ""
-}
 
 // imageVersion matches the version in an image such as registry.k8s.io/etcd:3.6.4-0.
 var imageVersion = regexp.MustCompile(`:v?(\d+\.\d+\.\d+)[^/]*$`)
