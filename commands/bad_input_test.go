@@ -67,6 +67,15 @@ var badInputs = map[string]badInput{
 	"watch a check": {
 		line: "proxy status --watch --check", code: console.ExitUsage, message: "--check can't be used with --watch", hint: "remove one of them",
 	},
+	"warnings without a check": {
+		line: "members --fail-on-warning", code: console.ExitUsage, message: "--fail-on-warning requires --check", hint: "add --check, or remove --fail-on-warning",
+	},
+	"warnings without a check of the status": {
+		line: "status --check=false --fail-on-warning", code: console.ExitUsage, message: "--fail-on-warning requires --check", hint: "add --check, or remove --fail-on-warning",
+	},
+	"warnings for a stop": {
+		line: "members --may-stop m1 --wait 1m --fail-on-warning", code: console.ExitUsage, message: "--fail-on-warning requires --check", hint: "add --check, or remove --fail-on-warning",
+	},
 	"measure a stop": {
 		line: "proxy members --may-stop m1 --measure 10s", code: console.ExitUsage, message: "--may-stop can't be used with --measure", hint: "remove one of them",
 	},

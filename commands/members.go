@@ -25,6 +25,8 @@ type membersOptions struct {
 	MayStop string        // a member's name or ID; "" if not set
 	Measure time.Duration // 0 if not set
 	Output  string
+
+	FailOnWarning bool
 }
 
 func newProxyMembersCommand(env *Env) *cli.Command {
@@ -48,6 +50,7 @@ Examples:
   etcdops proxy members --may-stop m2 --wait 5m`,
 		Flags: slices.Concat([]cli.Flag{
 			&cli.BoolFlag{Name: "check", Usage: "exit with 1 unless every member has started and is healthy, writes work, and all voters can reach each other"},
+			cmdline.FailOnWarningFlag(),
 			&cli.StringSliceFlag{Name: "may-stop", Usage: "exit with 0 if the cluster survives without the member `NAME`, and with 1 if it might not"},
 			&cli.DurationFlag{Name: "measure", Usage: "name the members whose disk or network is slow during this `TIME`, such as 10s"},
 		}, cmdline.RepeatFlags("--check (the default) or --may-stop"), []cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple)}, lookup.LoginFlags(), []cli.Flag{lookup.DataDirFlag()}, config.SourceFlags()),
@@ -78,7 +81,7 @@ func readMembersOptions(ctx context.Context, env *Env, c *cli.Context) (_ *membe
 
 	opts := &membersOptions{
 		Question: lookup.Question{Depth: health.DepthLinks, Collector: new(health.Collector)},
-		Check:    c.Bool("check"), Measure: c.Duration("measure"), Output: c.String(cmdline.Output),
+		Check:    c.Bool("check"), Measure: c.Duration("measure"), Output: c.String(cmdline.Output), FailOnWarning: c.Bool(cmdline.FailOnWarning),
 	}
 	if c.IsSet("may-stop") {
 		names := c.StringSlice("may-stop")
@@ -132,7 +135,10 @@ func runProxyMembers(ctx context.Context, env *Env, t *lookup.Target, opts *memb
 	if err := r.LoginFailure(); err != nil || !opts.Check {
 		return err
 	}
-	return r.Check()
+	if err := r.Check(); err != nil || !opts.FailOnWarning {
+		return err
+	}
+	return r.CheckWarnings()
 }
 
 // runMeasure watches the members, and names those that are slow. It only fails if it can measure none.

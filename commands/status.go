@@ -10,6 +10,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
 	"etcdops/commands/report"
+	"etcdops/discover/health"
 )
 
 func newProxyStatusCommand(env *Env) *cli.Command {
@@ -33,6 +34,7 @@ Examples:
 		Flags: slices.Concat([]cli.Flag{
 			lookup.DataDirFlag(),
 			&cli.BoolFlag{Name: "check", Usage: "exit with 0 if the proxy or member is ready, its certificate hasn't expired, and writes work; 8 if none is found, and otherwise 1"},
+			cmdline.FailOnWarningFlag(),
 		}, cmdline.RepeatFlags("--check"), []cli.Flag{cmdline.OutputFlag(console.FormatWide, console.FormatJSON, console.FormatSimple)}),
 		Action: interruptible(func(ctx context.Context, c *cli.Context) error {
 			if err := cmdline.CheckModes(c, "check"); err != nil {
@@ -50,7 +52,11 @@ func runProxyStatus(ctx context.Context, env *Env, c *cli.Context) error {
 	if err != nil {
 		return err
 	}
-	answers, err := t.Status(ctx)
+	depth := health.DepthStatus
+	if c.Bool(cmdline.FailOnWarning) { // only this depth shows the peer certificates, and all quotas of an older etcd
+		depth = health.DepthLinks
+	}
+	answers, err := t.Status(ctx, depth)
 	if err != nil {
 		return err
 	}
@@ -61,5 +67,8 @@ func runProxyStatus(ctx context.Context, env *Env, c *cli.Context) error {
 	if err := env.Print(format, r, r.Page(&env.Console, format)); err != nil || !c.Bool("check") {
 		return err
 	}
-	return r.Check()
+	if err := r.Check(); err != nil || !c.Bool(cmdline.FailOnWarning) {
+		return err
+	}
+	return r.CheckWarnings()
 }

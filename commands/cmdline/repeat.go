@@ -17,6 +17,14 @@ func RepeatFlags(conditions string) []cli.Flag {
 	}
 }
 
+// FailOnWarning is the flag that makes --check fail for a warning too.
+const FailOnWarning = "fail-on-warning"
+
+// FailOnWarningFlag returns --fail-on-warning.
+func FailOnWarningFlag() cli.Flag {
+	return &cli.BoolFlag{Name: FailOnWarning, Usage: "with --check, also exit with 1 for a warning, such as a nearly full database or a certificate that expires soon"}
+}
+
 // CheckModes refuses flags that exclude each other. --wait without one of the conditions sets --check.
 func CheckModes(c *cli.Context, conditions ...string) error {
 	var modes []string
@@ -36,6 +44,8 @@ func CheckModes(c *cli.Context, conditions ...string) error {
 		return console.UsageError("for example: --wait 5m", "--wait must not be negative")
 	case impliesCheck:
 		return c.Set("check", "true")
+	case c.Bool(FailOnWarning) && !c.Bool("check"):
+		return console.UsageError("add --check, or remove --"+FailOnWarning, "--%s requires --check", FailOnWarning)
 	}
 	return nil
 }

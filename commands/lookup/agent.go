@@ -142,10 +142,10 @@ func (s *socket) Discover(ctx context.Context) (*Discovery, error) {
 	return (&cluster{finder: a.finder, conf: s.conf}).Discover(ctx)
 }
 
-func (s *socket) Status(ctx context.Context) (*Status, error) {
+func (s *socket) Status(ctx context.Context, depth health.Depth) (*Status, error) {
 	defer s.agent.finder.Await("waiting for the answers of the proxy and the members")()
 	status := &Status{Agent: s.agent}
-	if err := s.addReport(ctx, status); err != nil {
+	if err := s.addReport(ctx, status, depth); err != nil {
 		return nil, s.agent.Failure(ctx, err)
 	}
 	state, err := s.agent.Client().State(ctx)
@@ -157,7 +157,7 @@ func (s *socket) Status(ctx context.Context) (*Status, error) {
 }
 
 // addReport adds what the agent reports about itself, and the evidence about its cluster.
-func (s *socket) addReport(ctx context.Context, status *Status) error {
+func (s *socket) addReport(ctx context.Context, status *Status, depth health.Depth) error {
 	report, err := s.agent.Client().Report(ctx)
 	if err != nil {
 		return err
@@ -167,7 +167,7 @@ func (s *socket) addReport(ctx context.Context, status *Status) error {
 		return nil
 	}
 
-	if status.Cluster, err = s.Members(ctx, Question{Depth: health.DepthStatus}); err != nil {
+	if status.Cluster, err = s.Members(ctx, Question{Depth: depth}); err != nil {
 		return err
 	}
 	// The proxy has just checked the members too, so its state may have changed.

@@ -171,7 +171,7 @@ func isSwappable(path string) bool {
 }
 
 // Status fails, because only an agent has a status.
-func (c *cluster) Status(ctx context.Context) (*Status, error) {
+func (c *cluster) Status(ctx context.Context, _ health.Depth) (*Status, error) {
 	return nil, c.finder.noAgentFailure(ctx)
 }
 

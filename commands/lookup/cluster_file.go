@@ -11,6 +11,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/discover/datadir"
+	"etcdops/discover/health"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
@@ -47,7 +48,7 @@ func (s *clusterFile) Discover(ctx context.Context) (*Discovery, error) {
 	return (&cluster{finder: s.agent.finder, conf: s.conf}).Discover(ctx)
 }
 
-func (s *clusterFile) Status(ctx context.Context) (*Status, error) {
+func (s *clusterFile) Status(ctx context.Context, _ health.Depth) (*Status, error) {
 	return nil, s.agent.noProxyFailure(ctx, "")
 }
 

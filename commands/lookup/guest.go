@@ -97,14 +97,14 @@ func (g *guest) Discover(ctx context.Context) (*Discovery, error) {
 	}, nil
 }
 
-func (g *guest) Status(ctx context.Context) (*Status, error) {
+func (g *guest) Status(ctx context.Context, depth health.Depth) (*Status, error) {
 	a := g.agent
 	status := &Status{Agent: a, Limited: true, Note: unseen("the proxy's counters")}
 	status.Status = admin.Status{
 		PID: a.PID, Mode: "unknown", DataDir: a.DataDir, ListenClientURLs: a.ListenClientURLs, Started: a.Started,
 		PeerURLs: []string{}, Endpoints: []member.Endpoint{}, NotReady: []prose.Text{},
 	}
-	switch cluster, err := g.Members(ctx, Question{Depth: health.DepthStatus}); {
+	switch cluster, err := g.Members(ctx, Question{Depth: depth}); {
 	case errors.Is(err, discover.ErrCannotForward):
 		status.Status.NotReady = []prose.Text{prose.OfError(err)}
 	case err != nil:

@@ -133,8 +133,8 @@ type asker interface {
 	Measure(ctx context.Context, login remote.Credentials, d time.Duration) (*Measurement, error)
 	// Discover searches for the cluster. If none is found, the result says why.
 	Discover(ctx context.Context) (*Discovery, error)
-	// Status returns what the agent reports about itself.
-	Status(ctx context.Context) (*Status, error)
+	// Status returns what the agent reports about itself, and evidence of this depth about its cluster.
+	Status(ctx context.Context, depth health.Depth) (*Status, error)
 }
 
 // Question says what to ask the members.

@@ -78,6 +78,34 @@ func (r *Status) Check() error {
 	}
 }
 
+// CheckWarnings returns the error of --fail-on-warning, or nil. Call it if Check has passed.
+func (r *Members) CheckWarnings() error { return r.warningFailure(r.Advice) }
+
+// CheckWarnings is like Members.CheckWarnings. A fault that leaves writes working, such as a member that is down, is a
+// warning for this machine's clients.
+func (r *Status) CheckWarnings() error {
+	return cmp.Or(r.cluster.Check(), r.cluster.warningFailure(r.Advice))
+}
+
+// warningFailure returns an error for the most urgent warning on a page with this advice, or if auth may hide one. A
+// note is no warning.
+func (r *Members) warningFailure(advice []console.Advice) error {
+	var cause prose.Text
+	switch failing := r.Health.With(health.CallsFail); {
+	case len(r.Rows().Where(func(m *health.Row) bool { return m.NeedsUser })) > 0:
+		return console.Permanent(checkFailure(errors.New("can't tell whether a database is nearly full: its size needs a login"), nil,
+			"use `etcdops members --check --fail-on-warning --user NAME`, or for a script export ETCDCTL_USER=NAME:PASSWORD"))
+	case len(failing) > 0: // it may have no advice
+		cause = prose.F("%s: %s", failing[0].Name, describeFailing(failing[0].Failing[0]))
+	case len(advice) > 0: // the verdict doesn't name the warnings about the member list and this machine's files
+		cause = cmp.Or(prose.Of(r.Health.Warning), inOneLine(advice[len(advice)-1].Step))
+	default:
+		return nil
+	}
+	err := &prose.Error{Text: "a warning fails the check: " + cause}
+	return console.WithReason(console.ReasonCheckFailed, console.Fail(console.ExitFailed, err, "the output says what to do; see also `etcdops help trouble`"))
+}
+
 // whyNotReady returns the agent's reasons. If others answer instead of the members, all of them have that one cause, and
 // include the steps.
 func (r *Status) whyNotReady() prose.Text {

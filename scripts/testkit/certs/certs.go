@@ -48,6 +48,11 @@ func Main(args []string) error {
 	return create(args[0], begin, end, args[1:])
 }
 
+// MakeUntil is like Make, for certificates that expire at end.
+func MakeUntil(dir string, end time.Time, hosts ...string) error {
+	return create(dir, end.Add(-year), end, hosts)
+}
+
 // Make creates the files that Main describes. The CA is named after the last element of dir.
 func Make(dir string, hosts ...string) error {
 	return create(dir, time.Now().Add(-time.Hour), time.Now().Add(year), hosts)
