@@ -35,14 +35,27 @@ type clusterFile struct {
 
 	Basis   choice.Basis     `json:"basis,omitempty"`    // whether the operator has chosen ClusterID
 	StrayOf member.ClusterID `json:"stray_of,omitempty"` // see member.List.StrayOf
+	FoundAt int64            `json:"found_at,omitempty"` // see choice.Pin
+
+	Registered []string `json:"registered,omitempty"` // see choice.File
+	member.Past
 }
 
-// newClusterFile returns the content for a list that has won. flags are from Config.canonicalFlags.
-func newClusterFile(next choice.Memory, flags string) clusterFile {
+// newClusterFile returns the content for a list that has won.
+func newClusterFile(next choice.Memory, past member.Past, config Config) clusterFile {
 	list := next.List
 	f := clusterFile{
-		PeerURLs: list.PeerURLs, Endpoints: next.Given, ClusterID: list.ClusterID, Flags: flags, Written: list.At, ServerName: next.Access.ServerName,
+		PeerURLs: list.PeerURLs, Endpoints: next.Given, ClusterID: list.ClusterID, Flags: config.canonicalFlags(), Written: list.At, ServerName: next.Access.ServerName,
 		Members: member.SortedByID(list.Members), Earlier: list.Earlier, Removed: list.Removed, Basis: next.Pin.Basis, StrayOf: next.Pin.StrayOf,
+		FoundAt: next.Pin.FoundAt, Past: past.Rounded(),
+	}
+	if len(list.Members) == 1 && (config.DiscoveryURL != "" || config.DiscoveryToken != "") {
+		for _, named := range next.Named {
+			if !named.IsClient {
+				f.Registered = member.AppendNew(f.Registered, named.URL)
+			}
+		}
+		slices.Sort(f.Registered)
 	}
 	for _, half := range list.Others {
 		f.Others = append(f.Others, member.Half{Members: half.Members, AskedAt: half.AskedAt})
@@ -52,6 +65,13 @@ func newClusterFile(next choice.Memory, flags string) clusterFile {
 
 func (f *clusterFile) list() member.List {
 	return member.List{ClusterID: f.ClusterID, Members: f.Members, PeerURLs: f.PeerURLs, Earlier: f.Earlier, Others: f.Others, Removed: f.Removed}
+}
+
+// past returns the saved marks, for the saved list.
+func (f *clusterFile) past() member.Past {
+	past := f.Past
+	past.ClusterID = f.ClusterID
+	return past.For(f.list())
 }
 
 // source returns how to ask the saved members.

@@ -25,9 +25,11 @@ type Follower struct {
 	last   atomic.Pointer[choice.Memory] // what the last search has left
 	own    atomic.Pointer[ownMember]     // nil unless this machine has run a member
 	failed atomic.Pointer[error]         // see Failure
+	past   atomic.Pointer[member.Past]   // see marks.go
 	file   clusterFileWriter
 
-	mu sync.Mutex // held by the searches that replace last
+	mu           sync.Mutex // held by the searches that replace last
+	changingPast sync.Mutex
 }
 
 // ownMember is the member on this machine.
@@ -42,6 +44,7 @@ func NewFollower(config Config) *Follower {
 	f := new(Follower)
 	f.file.dataDir, f.file.stopped = config.DataDir, config.ClusterFile != ""
 	f.last.Store(&choice.Memory{Pin: choice.Pin{ID: config.ClusterID, Basis: choice.Chosen}, Given: config.Endpoints})
+	f.past.Store(new(newSearch(config).readFile().Past))
 	f.config.Store(&config)
 	f.SetTLS(config.PeerTLS, config.Members.TLS, config.DiscoveryTLS)
 	return f
@@ -66,7 +69,7 @@ func (f *Follower) RefreshAll(ctx context.Context, login remote.Credentials, isQ
 }
 
 // Accept switches to another cluster if one of the last known members, or a peer from the sources,
-// belongs to it. It also forgets the other halves of a split cluster, and removed members.
+// belongs to it. It also forgets the other halves of a split cluster, removed members, and the marks.
 // On an error, nothing changes.
 func (f *Follower) Accept(ctx context.Context, clusterID member.ClusterID) error {
 	_, err := f.follow(ctx, choice.Known{Purpose: choice.Accept, Accepted: clusterID}, remote.Credentials{})
@@ -81,6 +84,7 @@ func (f *Follower) follow(ctx context.Context, known choice.Known, login remote.
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	known.Memory = *f.last.Load()
+	known.Past = *f.past.Load()
 	config, own := *f.config.Load(), f.own.Load()
 	if own != nil {
 		known.OwnURLs, known.JoinedURLs = own.peerURLs, own.others
@@ -93,14 +97,23 @@ func (f *Follower) follow(ctx context.Context, known choice.Known, login remote.
 	s := newSearch(config)
 	s.user = login
 	chosen := s.run(ctx, known)
+	f.keepForks(chosen)
 	if err := s.errorOf(ctx, chosen); err != nil {
 		f.last.Store(&chosen.Next)
+		f.saveMarks()
 		isComplete := chosen.Failure.Code != choice.Cancelled && chosen.Failure.Code != choice.VotersDisagree
 		if isComplete && known.Purpose != choice.Accept {
 			f.failed.Store(&err)
 		}
 		return known.List, err
 	}
+
+	f.changePast(known.Past.ClusterID, func(p member.Past) member.Past {
+		if known.Purpose == choice.Accept {
+			p = member.Past{}
+		}
+		return p.For(chosen.Next.List)
+	})
 	return f.keep(ctx, s, chosen), nil
 }
 
@@ -113,7 +126,7 @@ func (f *Follower) keep(ctx context.Context, s *search, chosen choice.Choice) me
 	f.failed.Store(nil)
 	f.last.Store(&next)
 
-	file := newClusterFile(next, s.config.canonicalFlags())
+	file := newClusterFile(next, *f.past.Load(), s.config)
 	if own := f.own.Load(); next.Access.IsClient || (own != nil && own.peerTLS != nil) { // the next process won't have the member's certificate
 		file.ClientURLs = chosen.ClientURLs
 	}
@@ -135,7 +148,7 @@ func (f *Follower) LastFor(ctx context.Context, login remote.Credentials) (membe
 	}
 
 	s := f.searchAs(login)
-	chosen := s.run(ctx, choice.Known{Purpose: choice.LogIn, Memory: last})
+	chosen := s.run(ctx, choice.Known{Purpose: choice.LogIn, Memory: last, Past: *f.past.Load()})
 	if chosen.Failure.Code != "" {
 		err := errors.New("no member has returned it")
 		for _, peer := range chosen.Peers {
@@ -209,6 +222,7 @@ func (f *Follower) Dialer() remote.Dialer {
 func (f *Follower) Inspector(login remote.Credentials) *health.Inspector {
 	inspector := f.Sources().Inspector()
 	inspector.Login = login
+	inspector.Marks = f
 	inspector.TLS = remote.ForName(inspector.TLS, f.last.Load().Access.ClientName())
 	return inspector
 }

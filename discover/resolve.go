@@ -132,6 +132,9 @@ func (r *Resolution) setList(chosen choice.Choice, onlyTLS bool) {
 func (r *Resolution) addRefused(peer choice.Peer) {
 	for _, c := range clientURLs(peer.Members) {
 		c.Used, c.Why = false, prose.F("it belongs to another cluster, %s", peer.ClusterID.String())
+		if peer.Code == choice.Fork {
+			c.Why = member.WhyFork
+		}
 		if !slices.Contains(r.Clients, c) {
 			r.Clients = append(r.Clients, c)
 		}

@@ -79,7 +79,7 @@ func (s *search) ask(ctx context.Context, q choice.Question) (fact choice.Fact) 
 	case choice.FindWitnesses:
 		fact.Witnesses = a.witnesses(ctx, q.Answers)
 	case choice.ReadRevision:
-		fact.Revision = a.revision(ctx, q.Answers[0])
+		fact.Position = a.position(ctx, q.Answers[0])
 	case choice.ReadFile:
 		s.file = s.readFile()
 		fact.File = s.file

@@ -148,8 +148,8 @@ func (s *search) readFile() choice.File {
 
 	saved.Flags = s.config.updateFlags(saved.Flags)
 	s.reports[SourceClusterFile] = &Source{File: saved.report(path), err: err}
-	file := choice.File{State: choice.ForOtherFlags, Path: path, List: saved.list()}
-	file.Pin = choice.Pin{ID: saved.ClusterID, By: choice.ByFile, Path: path, Basis: saved.Basis, StrayOf: saved.StrayOf}
+	file := choice.File{State: choice.ForOtherFlags, Path: path, List: saved.list(), Past: saved.past(), Registered: saved.Registered}
+	file.Pin = choice.Pin{ID: saved.ClusterID, By: choice.ByFile, Path: path, Basis: saved.Basis, StrayOf: saved.StrayOf, FoundAt: saved.FoundAt}
 	switch {
 	case err != nil:
 		file.State = choice.BadFile

@@ -25,7 +25,7 @@ func (a asker) witnesses(ctx context.Context, answers []choice.Answer) []choice.
 
 	var all sync.WaitGroup
 	for n := range found {
-		all.Go(func() { found[n].Self = a.confirm(ctx, found[n].Answer, urls[n]) })
+		all.Go(func() { found[n] = a.confirm(ctx, found[n].Answer, urls[n]) })
 	}
 	all.Wait()
 	return slices.DeleteFunc(found, func(w choice.Witness) bool { return w.Self.ID == 0 })
@@ -46,7 +46,7 @@ func witnessURLs(a choice.Answer) []string {
 
 // confirm returns the voter at a client URL, if that voter is a witness for an answer. Otherwise, it returns the zero
 // value. It uses one connection, because a load balancer would pass a second connection to another member.
-func (a asker) confirm(ctx context.Context, answer choice.Answer, clientURL string) (none member.Member) {
+func (a asker) confirm(ctx context.Context, answer choice.Answer, clientURL string) (none choice.Witness) {
 	c, probed, err := a.config.Members.InteractiveDialer(answer.Members[0].ServerName).Probe(ctx, clientURL)
 	if err != nil {
 		return none
@@ -74,11 +74,11 @@ func (a asker) confirm(ctx context.Context, answer choice.Answer, clientURL stri
 	if (err != nil && !remote.IsDenied(err)) || !givesList() {
 		return none
 	}
-	return self[0]
+	return choice.Witness{Answer: answer, Self: self[0], Mark: remote.MarkOf(header)}
 }
 
-// revision replies to choice.ReadRevision.
-func (a asker) revision(ctx context.Context, answer choice.Answer) choice.Revision {
+// position replies to choice.ReadRevision.
+func (a asker) position(ctx context.Context, answer choice.Answer) choice.Position {
 	for _, clientURL := range witnessURLs(answer) {
 		c, err := a.config.Members.InteractiveDialer(answer.ClientName()).Connect(ctx, clientURL)
 		if err != nil {
@@ -87,10 +87,10 @@ func (a asker) revision(ctx context.Context, answer choice.Answer) choice.Revisi
 		header, _ := remote.Header(ctx, c) // without a header, no cluster matches
 		_ = c.Close()
 		if member.ClusterID(header.GetClusterId()) == answer.ClusterID {
-			return choice.Revision{Number: header.GetRevision(), ClientURL: clientURL}
+			return choice.Position{Mark: remote.MarkOf(header), ClientURL: clientURL}
 		}
 	}
-	return choice.Revision{}
+	return choice.Position{}
 }
 
 // urlOf returns where to ask the voter at a client URL in the same way as for an answer. An alias may lead to a

@@ -32,7 +32,7 @@ func (s *search) errorOf(ctx context.Context, chosen choice.Choice) error {
 	case failure.Code == choice.NoBootstrap:
 		return fmt.Errorf("%w: %w", ErrNoCluster, s.reports[failure.Source].err)
 	case failure.Code == choice.WrongCluster:
-		return fmt.Errorf("%w: %w", ErrNoCluster, &member.WrongClusterError{Pinned: chosen.Pin.ID, Seen: failure.Seen, PinnedBy: s.pinnedBy(chosen.Pin)})
+		return fmt.Errorf("%w: %w", ErrNoCluster, &member.WrongClusterError{Pinned: chosen.Pin.ID, Seen: failure.Seen, Fork: failure.Fork, PinnedBy: s.pinnedBy(chosen.Pin)})
 	case failure.Code == choice.OnlyRemoved:
 		return prose.AlsoWrap(failure.Removed, ErrNoCluster)
 	}

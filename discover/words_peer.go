@@ -108,6 +108,8 @@ func (s *search) reasonFor(p choice.Peer, chosen choice.Choice) prose.Text {
 // fixedReasons has the sentences of reasonFor that are always the same.
 var fixedReasons = map[choice.PeerCode]prose.Text{
 	choice.OtherHalf:     "it belongs to another half of the cluster; to choose a half, see `etcdops help split`",
+	choice.Fork:          member.WhyFork,
+	choice.NoMark:        "its list lacks most of the known voters, and its client URL doesn't answer yet",
 	choice.Behind:        "it has not caught up with the cluster yet, so its list is outdated",
 	choice.NotRegistered: "it is this machine's own etcd, not the one that has registered this URL; put that one's client URL in --endpoints",
 	choice.OutOfTime:     "the time limit for asking these peers was reached",

@@ -104,6 +104,11 @@ func (s *Server) unavailable(v *membership) error {
 		return nil
 	}
 
+	// The search asks all known members, and only fails like this while none of the others answers.
+	if wrong := wrongCluster(v.err); wrong != nil && wrong.Fork != "" {
+		return v.problem()
+	}
+
 	var foreign *member.WrongClusterError
 	endpoints := s.director.Endpoints()
 	for _, e := range endpoints {

@@ -18,6 +18,7 @@ import (
 
 	"etcdops/discover/access"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/proxy/director"
 	"etcdops/proxy/director/probe"
 	"etcdops/proxy/director/state"
@@ -55,6 +56,7 @@ type Server struct {
 	Options
 	Ports   *ports.Group // Stop closes them
 	Members *MemberList
+	Marks   remote.Marks // see probe.Options
 	// Leaving is the member that a demotion is about to stop, or 0. It gets no requests, because etcd drops
 	// those that arrive as it closes their connection.
 	Leaving member.MemberID
@@ -157,7 +159,7 @@ func (s *Server) startRelays(ctx context.Context) {
 		Options: probe.Options{
 			IsRemoved: func(id member.MemberID) bool { return s.removed.Load().Has(id) },
 			TLS:       &s.memberTLS, AllowClientCertCN: s.AllowClientCertCN, Explain: s.ExplainMember, DialTimeout: s.DialTimeout,
-			Network: s.Network, Instance: instance,
+			Network: s.Network, Instance: instance, Marks: s.Marks,
 		},
 		Config: state.Config{FailureWait: s.FailureWait, Prefer: s.Prefer}, SkipLeaderCheck: s.SkipLeaderCheck,
 		Changed: s.Members.soon, Logger: s.Logger,

@@ -58,6 +58,7 @@ func (a *agent) closeMetrics() {
 func (a *agent) Status() admin.Status {
 	st, state := a.members.Status(), a.promoter.State()
 	st.Version, st.DataDir, st.OpenTo = a.Version, a.conf.DataDir, a.conf.Access.OpenTo
+	st.Rollback = a.follower.Rollback()
 	st.PID, st.Started = os.Getpid(), a.started
 	st.Phase, st.Mode, st.ListenClientURLs = string(state.Phase), "on", a.promoter.ClientURLs
 	if state.Phase.IsMember() {

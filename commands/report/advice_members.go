@@ -59,6 +59,8 @@ func (a *adviser) absent(s plan.Step) words {
 		return a.hanging(s.Members)
 	case s.Cause == health.Slow:
 		return say(prose.F("Check the disk and the network of %s, and that no firewall blocks the peer port there. To measure the disk and the network:", on), a.members("--measure", "10s"))
+	case s.Members[0].IsFork:
+		return a.fork(s, s.Members.Names("and"))
 	case s.Members[0].OtherClusterID != 0:
 		return a.inPlaceOf(s.Members)
 	}

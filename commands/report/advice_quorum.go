@@ -87,6 +87,9 @@ func (a *adviser) onlyRemoved(s plan.Step) words {
 
 // replaced is for a cluster in whose place another cluster answers.
 func (a *adviser) replaced(s plan.Step) words {
+	if fork := a.verdict.Fork(); fork != "" {
+		return a.fork(s, fork)
+	}
 	ours, other := cmp.Or(a.report.WrongCluster, &member.WrongClusterError{Pinned: a.report.ClusterID}).Pinned, a.verdict.OtherCluster
 	var orStray string
 	if len(a.all) == 1 {
@@ -101,6 +104,19 @@ func (a *adviser) replaced(s plan.Step) words {
 	default:
 		return say("Unless the cluster was restored, an address leads to the wrong etcd, or a member was started without its data. To see which address or member:",
 			a.forCluster([]string{"etcdops", "proxy", "discover"}))
+	}
+}
+
+// fork is for a member that runs with its old IDs, but without its data.
+func (a *adviser) fork(s plan.Step, name string) words {
+	switch s.Action {
+	case health.AcceptCluster:
+		return say(prose.F("Only if somebody has restored %s to replace the cluster, and you can lose the writes that it lacks, run this for each proxy:", name),
+			a.forProxy("accept-cluster", a.verdict.OtherCluster.String()))
+	case health.Start:
+		return say(prose.F("Start etcd on %s%s", cmp.Or(machines(s.Members), "the other members"), a.howToStart()))
+	default:
+		return say(prose.F("Stop etcd on %s. The cluster may take it back with any keys that were written there, so it must join again: see `etcdops help lost-data`", name))
 	}
 }
 

@@ -198,6 +198,8 @@ func (r *Members) statusCell(c *console.Console, m *health.Row) console.Text {
 		cell = c.Out.Bad.Sprint("cut off")
 	case m.Problem == health.Defragmenting:
 		cell = c.Out.Warn.Sprint("defragmenting")
+	case m.IsFork:
+		cell = c.Out.Bad.Sprint("lost data")
 	case m.Status == member.Unreachable && m.OtherClusterID != 0:
 		cell = c.Out.Bad.Sprint("other cluster")
 	}

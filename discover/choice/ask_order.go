@@ -238,7 +238,11 @@ func (s *search) failure() Failure {
 		return Failure{Code: NoBootstrap, Source: waiting.Name}
 	}
 	if refused := where(s.peers, Peer.IsRefused); len(refused) > 0 {
-		return Failure{Code: WrongCluster, Seen: refused[len(refused)-1].ClusterID}
+		last := refused[len(refused)-1]
+		if last.Code == Fork {
+			return Failure{Code: WrongCluster, Seen: last.ClusterID, Fork: member.ByID(last.Members, s.forks[len(s.forks)-1].Member).Name}
+		}
+		return Failure{Code: WrongCluster, Seen: last.ClusterID}
 	}
 	if removed := s.onlyRemoved(); removed != nil {
 		return Failure{Code: OnlyRemoved, Removed: removed}

@@ -13,6 +13,7 @@
 //
 //	pin.go       only one cluster counts
 //	stray.go     a member that runs alone doesn't get the requests for the cluster that still lists it
+//	forks.go     a member that has lost its data, and has its old IDs again, isn't taken for a recovery
 //	bans.go      the voters that a recovery has removed don't come back
 //	halves.go    of two halves with a leader each, the proxy stays with one
 //	outdated.go  an old list does no lasting harm
@@ -39,6 +40,7 @@ func Choose(known Known, facts []Fact) (Choice, *Question) {
 	choice.Peers = s.peers
 	choice.Attempts = s.attempts
 	choice.Stray = s.stray
+	choice.Forks = s.forks
 	choice.IsPartial = slices.ContainsFunc(s.facts.compared, func(a Answer) bool { return a.IsNotNear })
 	return choice, s.facts.missing
 }
@@ -47,6 +49,7 @@ func Choose(known Known, facts []Fact) (Choice, *Question) {
 type Known struct {
 	Purpose Purpose
 	Memory
+	Past member.Past // what a running proxy has seen of its cluster
 
 	// Sources are the sources that are set, in their order of precedence, or else only the default. The cluster file
 	// isn't among them. If a flag is invalid, there are none.
@@ -110,13 +113,14 @@ type Choice struct {
 	Peers    Peers            // what has become of each URL in step 1
 	Attempts []Attempt        // what has become of each source; empty if known members have answered
 	Stray    *Answer          // the stray member that the search has passed over, or nil
+	Forks    []member.Mark    // the forks that the search has passed over
 	Foreign  []member.Foreign // other clusters at the source's URLs; only for Compare and Foreign
 
 	IsPartial bool // without Known.IsQuick, the search might have got more answers
 }
 
 // search is one evaluation of the rules. Step 1 derives the fields below facts. Steps 2 and 3 only read them,
-// apart from Pin.StrayOf.
+// apart from forks, Pin.StrayOf and Pin.FoundAt.
 //
 //	the search is for                     followed      last
 //	a running proxy                       its members   its list
@@ -137,6 +141,7 @@ type search struct {
 	peers    Peers
 	attempts []Attempt
 	stray    *Answer
+	forks    []member.Mark
 	asUser   bool   // see Question.AsUser
 	next     Memory // known.Memory with what changes even after a failure: Round and Source
 }

@@ -53,6 +53,8 @@ const (
 	ListsBanned   PeerCode = "lists banned"
 	OtherHalf     PeerCode = "other half"
 	Behind        PeerCode = "behind"
+	Fork          PeerCode = "fork"
+	NoMark        PeerCode = "no mark" // it may be a Fork, but its client port hasn't answered
 )
 
 // The codes of a URL that wasn't asked.
@@ -65,8 +67,10 @@ const (
 // IsGood reports whether its list counts.
 func (p Peer) IsGood() bool { return p.Code == FirstList || p.Code == Agrees || p.Code == Differs }
 
-// IsRefused reports whether it belongs to another cluster than the pinned one.
-func (p Peer) IsRefused() bool { return p.Code == OtherCluster || p.Code == StrayMember }
+// IsRefused reports whether it has other data than the pinned cluster.
+func (p Peer) IsRefused() bool {
+	return p.Code == OtherCluster || p.Code == StrayMember || p.Code == Fork
+}
 
 // WasAsked reports whether it got its turn.
 func (p Peer) WasAsked() bool { return p.Code != NotNeeded && p.Code != OutOfTime && p.Code != NoTurn }
@@ -132,6 +136,7 @@ type Failure struct {
 	Code    FailureCode
 	Source  string                   // the source that waits, for NoBootstrap
 	Seen    member.ClusterID         // the cluster that has answered, for WrongCluster
+	Fork    string                   // the name of the member that has answered, if that is a fork
 	Removed *member.OnlyRemovedError // who has answered, for OnlyRemoved
 }
 
@@ -142,7 +147,7 @@ type FailureCode string
 const (
 	Cancelled      FailureCode = "cancelled"
 	NoBootstrap    FailureCode = "no bootstrap"    // a source is Waiting
-	WrongCluster   FailureCode = "wrong cluster"   // at least one answer is from another cluster than the pinned one
+	WrongCluster   FailureCode = "wrong cluster"   // at least one answer is from a fork, or from another cluster than the pinned one
 	OnlyRemoved    FailureCode = "only removed"    // an answer lists banned members, and no survivor does so too
 	NoMember       FailureCode = "no member"       // any other cause
 	VotersDisagree FailureCode = "voters disagree" // see waitForAgreement

@@ -33,7 +33,7 @@ const (
 	AskInTurn     Kind = "ask in turn"
 	AskAtOnce     Kind = "ask at once"    // Answers, one for each target
 	FindWitnesses Kind = "find witnesses" // Witnesses for the lists in these answers; each costs a read that needs a quorum
-	ReadRevision  Kind = "read revision"  // Revision of the cluster of this answer; it needs neither a quorum nor a login
+	ReadRevision  Kind = "read revision"  // Position of the cluster of this answer; it needs neither a quorum nor a login
 	ReadFile      Kind = "read file"      // File
 	ReadSource    Kind = "read source"    // Source with its URLs, or SourceCode
 	ReadSRV       Kind = "read SRV"       // Source, with today's SRV records if a domain is set
@@ -44,7 +44,7 @@ const (
 type Fact struct {
 	Answers    []Answer
 	Witnesses  []Witness
-	Revision   Revision
+	Position   Position
 	File       File
 	Source     Source
 	SourceCode SourceCode // Waiting, Unreadable or TokenGone; "" if the source has URLs
@@ -109,11 +109,12 @@ func (a Answer) agrees(other Answer) bool { return member.SameLists(a.Members, o
 type Witness struct {
 	Answer               // the answer whose list it confirms
 	Self   member.Member // the voter
+	Mark   member.Mark   // its position
 }
 
-// Revision is a cluster's revision. It is zero if no client URL has answered.
-type Revision struct {
-	Number    int64
+// Position is how far a member of a cluster has come. It is zero if no client URL has answered.
+type Position struct {
+	member.Mark
 	ClientURL string // where it was read
 }
 
@@ -125,8 +126,8 @@ type factReader struct {
 
 	// The sum of the facts that have been read.
 	latest    Fact
-	compared  []Answer // from AskAtOnce
-	witnesses []Witness
+	compared  []Answer  // from AskAtOnce
+	witnesses []Witness // without forks
 }
 
 func (r *factReader) reply(q Question) Fact {
@@ -138,7 +139,6 @@ func (r *factReader) reply(q Question) Fact {
 	}
 
 	r.latest, r.unread = r.unread[0], r.unread[1:]
-	r.witnesses = append(r.witnesses, r.latest.Witnesses...)
 	if q.Kind == AskAtOnce {
 		r.compared = append(r.compared, r.latest.Answers...)
 	}
@@ -157,12 +157,15 @@ func (s *search) askForWitnesses(timeout time.Duration, answers ...Answer) []Wit
 	if len(answers) == 0 {
 		return nil
 	}
-	return s.ask(Question{Kind: FindWitnesses, Answers: answers, Timeout: timeout, IsKnown: s.isFollowing()}).Witnesses
+	fact := s.ask(Question{Kind: FindWitnesses, Answers: answers, Timeout: timeout, IsKnown: s.isFollowing()})
+	witnesses := where(fact.Witnesses, func(w Witness) bool { return !s.isFork(w.Answer, w.Mark) })
+	s.facts.witnesses = append(s.facts.witnesses, witnesses...)
+	return witnesses
 }
 
-// askForRevision returns the revision of an answer's cluster.
-func (s *search) askForRevision(a Answer) Revision {
-	return s.ask(Question{Kind: ReadRevision, Answers: []Answer{a}, Timeout: compareTimeout + 8*time.Duration(a.Took)}).Revision
+// askForRevision returns the position of an answer's cluster.
+func (s *search) askForRevision(a Answer) Position {
+	return s.ask(Question{Kind: ReadRevision, Answers: []Answer{a}, Timeout: compareTimeout + 8*time.Duration(a.Took)}).Position
 }
 
 // witnessesOf returns the voters that have confirmed the list of an answer so far.

@@ -76,7 +76,7 @@ func (s *search) avoidEmptyHalf(best candidate) candidate {
 		listsIt := len(member.Voters(a.Listed())) > 2 && listsURL(a.Members, best.URL)
 		return a.ClusterID == best.ClusterID && a.Access == best.Access && (a.IsHidden || listsIt) && len(s.bannedIn(a)) == 0
 	})
-	if len(claimants) == 0 || s.askForRevision(best.Answer).Number != member.EmptyRevision {
+	if len(claimants) == 0 || s.askForRevision(best.Answer).Revision != member.EmptyRevision {
 		return best
 	}
 	best.halves = []member.Half{{Members: best.Members, AskedAt: []string{best.URL}, Answers: true}}

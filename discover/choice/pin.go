@@ -19,6 +19,7 @@ type Pin struct {
 	// The cluster file keeps these with the ID.
 	Basis   Basis
 	StrayOf member.ClusterID // see member.List.StrayOf
+	FoundAt int64            // the revision at which the proxy has found a cluster of one, until a claimant answers; otherwise 0
 }
 
 // Basis records whether anybody has decided for the pinned cluster.
@@ -95,7 +96,7 @@ func (s *search) leadsToSavedCluster(source Source) bool {
 
 	// The operator may have stopped a stray member before correcting the source.
 	if mayBeStray && isLargerWith(first, silent) {
-		return !s.outranks(first, Revision{})
+		return !s.outranks(first, 0)
 	}
 	return len(silent) > 0
 }

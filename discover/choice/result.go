@@ -13,7 +13,7 @@ func (s *search) result(winner candidate) Choice {
 		choice.Foreign = s.clustersOf(s.foreignAnswers(winner.Answer, s.named()))
 	}
 
-	s.pin.StrayOf = s.strayOf(winner.Answer)
+	s.pin = s.checkedPin(winner.Answer)
 	earlier, banned := s.earlierAndBanned(winner.Answer)
 	choice.NewBans = banned[min(len(s.last.Removed), len(banned)):]
 	list := member.List{

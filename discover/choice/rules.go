@@ -42,6 +42,11 @@ func (s *search) judge(a Answer, via Source) PeerCode {
 		return Behind
 	}
 
+	// Forks. A member that has lost its data must not displace the members that still have it.
+	if doubt := s.checkMark(a); doubt != "" {
+		return doubt
+	}
+
 	// Step 3 starts with the first good list. A hidden list is better than none, but a shown list replaces it.
 	switch first := s.peers.First(); {
 	case first == nil, first.IsHidden && !a.IsHidden:

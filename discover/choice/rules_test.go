@@ -210,7 +210,7 @@ func TestRules(t *testing.T) {
 			refresh all gives a (first answer); cluster 2
 			foreign gives nothing; is a stray member of cluster 1
 			refresh gives a (first answer); cluster 2
-			that has asked a:2380, b:2380, c:2380, the revision at b, the revision at a, the revision at c, the revision at a
+			that has asked a:2380, b:2380, c:2380, the revision at b, the revision at a, the revision at c
 			b c have a higher revision
 			refresh gives a (first answer); cluster 2; refuses requests because of cluster 1
 			accept cluster 1 gives a b c (first answer)`},
@@ -282,6 +282,173 @@ func TestRules(t *testing.T) {
 			the proxy restarts with other flags:
 			--initial-cluster a b
 			refresh gives a b c (first answer); passes over a stray member`},
+
+		{"the proxy's own clients can't make a stray member look newer, not even before a restart", `
+			--initial-cluster a b c
+			a serves as cluster 2
+			a has never stored a key
+			refresh gives a (first answer); cluster 2
+			a has a higher revision
+			refresh gives a (first answer); cluster 2
+			the proxy restarts
+			a b c serve
+			a serves as cluster 2
+			a has a higher revision
+			refresh gives a (first answer); cluster 2; refuses requests because of cluster 1`},
+		{"nor beside a hidden list", `
+			--endpoints a b c
+			a serves as cluster 2
+			a has a lower revision
+			refresh gives a (first answer); cluster 2
+			a has a higher revision
+			b c serve
+			b c have auth
+			refresh gives a (first answer); cluster 2; refuses requests because of cluster 1`},
+		{"a cluster of one that was ahead of the other may stay ahead", `
+			--endpoints a d
+			a serves as cluster 2
+			d serves
+			d has auth
+			d has a lower revision
+			refresh gives a (first answer); cluster 2
+			a has revision 900
+			d has revision 800
+			the proxy restarts
+			refresh gives a (first answer); cluster 2`},
+		{"the cluster file keeps the URLs of a discovery service", `
+			--discovery names a b c
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2
+			the proxy restarts
+			refresh gives a (first answer); cluster 2
+			a b c serve
+			b c have a higher revision
+			a serves as cluster 2
+			refresh gives a (first answer); cluster 2; refuses requests because of cluster 1`},
+
+		// Forks.
+		{"a wiped founder is refused, nobody is banned, and the real members serve when they are back", `
+			--initial-cluster a b c
+			a b c serve
+			refresh gives a b c (first answer)
+			the proxy pings a b c
+			b c are off
+			a serves
+			a has never stored a key
+			refresh gives an error: wrong cluster a
+			refresh all gives an error: wrong cluster a
+			compare gives an error: wrong cluster a
+			a b c serve
+			a serves
+			a has never stored a key
+			refresh all gives a b c (first answer); passes over a fork
+			a b c serve
+			refresh all gives a b c (first answer)`},
+		{"it stays refused if its own clients raise its revision, and after a restart with other flags", `
+			--endpoints a b c
+			a b c serve
+			refresh gives a b c (first answer)
+			the proxy pings a b c
+			b c are off
+			a serves
+			a has a lower revision
+			refresh gives an error: wrong cluster a
+			a has a higher revision
+			refresh gives an error: wrong cluster a
+			the proxy restarts with other flags:
+			--endpoints a
+			refresh gives an error: wrong cluster a`},
+		{"accept-cluster ends that", `
+			--initial-cluster a b c
+			a b c serve
+			refresh gives a b c (first answer)
+			the proxy pings a b c
+			b c are off
+			a serves
+			a has a lower revision
+			the proxy restarts
+			refresh gives an error: wrong cluster a
+			accept gives a (first answer)
+			the proxy restarts
+			refresh gives a (first answer)`},
+		{"and so does a second member", `
+			--initial-cluster a
+			a b c serve
+			refresh gives a b c (first answer)
+			the proxy pings a b c
+			b c are off
+			a serves
+			a has a lower revision
+			refresh gives an error: wrong cluster a
+			a d serve
+			a d have a lower revision
+			refresh gives a d (first answer); bans b c`},
+		{"two of five are too few", `
+			--initial-cluster a
+			a b c d e serve
+			refresh gives a b c d e (first answer)
+			the proxy pings a b c d e
+			c d e are off
+			a b serve
+			a b have a lower revision
+			refresh gives an error: wrong cluster b`},
+		{"no quorum can exist beside one of two", `
+			--initial-cluster a b
+			a b serve
+			refresh gives a b (first answer)
+			the proxy pings a b
+			b is off
+			a serves
+			a has a lower revision
+			refresh gives a (first answer)`},
+		{"a survivor of a recovery may be behind the others, but not behind its own mark", `
+			--initial-cluster a b c
+			a b c serve
+			b c have a higher revision
+			refresh gives a b c (first answer)
+			the proxy pings a b c
+			b c are off
+			a serves
+			refresh gives a (first answer); bans b c`},
+		{"a member without a mark is compared with all others", `
+			--initial-cluster a b c
+			a b c serve
+			refresh gives a b c (first answer)
+			the proxy pings b c
+			b c are off
+			a serves
+			a has a lower revision
+			refresh gives an error: wrong cluster a`},
+		{"a short list at a peer port waits for the client port", `
+			--initial-cluster a b c
+			a b c serve
+			refresh gives a b c (first answer)
+			the proxy pings a b c
+			b c are off
+			a serves
+			a has a lower revision
+			the client port of a opens late
+			refresh gives an error: no member`},
+		{"unless an endpoint may be the only way there; but a fork is no witness, so it bans nobody", `
+			--initial-cluster a b c
+			--endpoints a
+			a b c serve
+			refresh gives a b c (first answer)
+			the proxy pings a b c
+			b c are off
+			a serves
+			a has a lower revision
+			the client port of a opens late
+			refresh gives a (first answer); passes over a fork; keeps a b c
+			a b c serve
+			refresh gives a b c (first answer)`},
+		{"marks cost a regular refresh nothing", `
+			--initial-cluster a b c
+			a b c serve
+			refresh gives a b c (first answer)
+			the proxy pings a b c
+			refresh gives a b c (first answer)
+			that has asked a:2380`},
 
 		// Bans.
 		{"a recovery bans the others, even after a restart with other flags", `

@@ -33,6 +33,7 @@ type machine struct {
 	list                              []member.Member
 	hasQuorum, hasAuth, hasNoPeerPort bool
 	isUnexpected, isFar               bool
+	opensLate                         bool  // its client port is too late for ReadRevision, but not for FindWitnesses
 	revision                          int64 // 0 = someKeys
 }
 
@@ -59,7 +60,8 @@ var lines = map[string]func(s *site, args ...string){
 	`all URLs are asked`:               func(s *site, _ ...string) { s.known.AskAll = true },
 
 	// The proxy.
-	`the proxy restarts`:                     func(s *site, _ ...string) { s.known.Memory = Memory{} },
+	`the proxy restarts`:                     func(s *site, _ ...string) { s.known.Memory, s.known.Past = Memory{}, member.Past{} },
+	`the proxy pings (.*)`:                   func(s *site, a ...string) { s.ping(a[0]) },
 	`the proxy restarts with other flags:`:   func(s *site, _ ...string) { s.known = Known{} },
 	`an earlier release has saved that list`: func(s *site, _ ...string) { s.file.Pin.Basis = Unrecorded },
 	`etcd's own proxy has saved (.*)`: func(s *site, a ...string) {
@@ -77,12 +79,17 @@ var lines = map[string]func(s *site, args ...string){
 	`(\w) replays its log`: func(s *site, a ...string) {
 		s.change(a[0], func(m *machine) { m.list, m.hasQuorum = listOf(a[0]), false; m.list[0].ClientURLs = nil })
 	},
-	`([\w ]+) (?:is|are) off`:                 func(s *site, a ...string) { s.change(a[0], func(m *machine) { *m = machine{} }) },
-	`([\w ]+) (?:is|are) far away`:            func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.isFar = true }) },
-	`([\w ]+) ha(?:s|ve) no quorum`:           func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasQuorum = false }) },
-	`([\w ]+) ha(?:s|ve) auth`:                func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasAuth = true }) },
-	`([\w ]+) ha(?:s|ve) never stored a key`:  func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.revision = member.EmptyRevision }) },
-	`([\w ]+) ha(?:s|ve) a higher revision`:   func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.revision = 2 * someKeys }) },
+	`([\w ]+) (?:is|are) off`:                func(s *site, a ...string) { s.change(a[0], func(m *machine) { *m = machine{} }) },
+	`([\w ]+) (?:is|are) far away`:           func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.isFar = true }) },
+	`([\w ]+) ha(?:s|ve) no quorum`:          func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasQuorum = false }) },
+	`([\w ]+) ha(?:s|ve) auth`:               func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasAuth = true }) },
+	`([\w ]+) ha(?:s|ve) never stored a key`: func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.revision = member.EmptyRevision }) },
+	`([\w ]+) ha(?:s|ve) a higher revision`:  func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.revision = 2 * someKeys }) },
+	`([\w ]+) ha(?:s|ve) a lower revision`:   func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.revision = someKeys / 2 }) },
+	`([\w ]+) ha(?:s|ve) revision (\d+)`: func(s *site, a ...string) {
+		s.change(a[0], func(m *machine) { m.revision, _ = strconv.ParseInt(a[1], 10, 64) })
+	},
+	`the client port of (\w) opens late`:      func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.opensLate = true }) },
 	`the peer port of ([\w ]+) is closed`:     func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.hasNoPeerPort = true }) },
 	`(\w) doesn't match the settings`:         func(s *site, a ...string) { s.change(a[0], func(m *machine) { m.isUnexpected = true }) },
 	`that has asked (.*)`:                     func(s *site, a ...string) { s.expect(strings.Join(s.asked, ", "), a[0]) },
@@ -193,25 +200,57 @@ func (s *site) search(args ...string) {
 
 		s.expect(describe(choice), args[2])
 		if slices.Contains([]Purpose{Refresh, RefreshAll, Accept}, known.Purpose) {
-			s.keep(choice)
+			s.keep(choice, known.Purpose)
 		}
 		return
 	}
 }
 
 // keep remembers a choice, and writes the cluster file.
-func (s *site) keep(choice Choice) {
+func (s *site) keep(choice Choice, purpose Purpose) {
 	s.known.Memory = choice.Next
+	if s.known.Past.ClusterID == 0 {
+		s.known.Past = s.file.Past
+	}
+	for _, fork := range choice.Forks {
+		s.known.Past = s.known.Past.With(fork)
+	}
 	if choice.Failure.Code != "" {
+		s.file.Past = s.known.Past
 		return
 	}
+	if purpose == Accept {
+		s.known.Past = member.Past{}
+	}
+	s.known.Past = s.known.Past.For(choice.Next.List)
 	saved := Source{Name: "file", Kind: Saved, URLs: choice.Next.List.PeerURLs, Given: choice.Next.Given}
 	if choice.Next.Access.IsClient {
 		saved.IsClient, saved.Assumed = true, choice.ClientURLs
 		saved.URLs = member.AppendNew(slices.Clone(saved.Given), choice.ClientURLs...)
 	}
 	s.file, s.flags = File{State: ForSameFlags, List: choice.Next.List, Source: saved}, fmt.Sprint(s.known.Sources)
-	s.file.Pin = choice.Next.Pin
+	s.file.Pin, s.file.Past = choice.Next.Pin, s.known.Past
+	s.file.Pin.By = ByFile
+	if s.registry.Source.Name != "" && len(choice.Next.List.Members) == 1 {
+		s.file.Registered = s.registry.Source.URLs
+	}
+}
+
+// ping gives the proxy the marks of these machines' members.
+func (s *site) ping(machines string) {
+	for _, name := range strings.Fields(machines) {
+		s.known.Past = s.known.Past.With(s.markAt(name))
+	}
+	s.file.Past = s.known.Past
+}
+
+func (s *site) markAt(name string) member.Mark {
+	m := s.machines[name]
+	mark := member.Mark{Revision: cmp.Or(m.revision, someKeys)}
+	if n := slices.IndexFunc(m.list, func(m member.Member) bool { return m.IsAt(peerURLs(name)[0]) }); n >= 0 {
+		mark.Member = m.list[n].ID
+	}
+	return mark
 }
 
 func (s *site) reply(q Question, asUser bool) (fact Fact) {
@@ -239,7 +278,9 @@ func (s *site) reply(q Question, asUser bool) (fact Fact) {
 			name = q.Answers[0].Members[0].Name
 		}
 		s.asked = append(s.asked, "the revision at "+name)
-		fact.Revision.Number = cmp.Or(s.machines[name].revision, someKeys)
+		if !s.machines[name].opensLate {
+			fact.Position.Mark = s.markAt(name)
+		}
 	case ReadFile:
 		fact.File = s.file
 		if s.file.State == ForSameFlags && s.flags != fmt.Sprint(s.known.Sources) {
@@ -275,7 +316,7 @@ func (s *site) witnesses(answers []Answer) (witnesses []Witness) {
 		name := member.MachineOf(a.URL)
 		s.asked = append(s.asked, "a read at "+name)
 		if n := slices.IndexFunc(a.Members, func(m member.Member) bool { return m.IsAt(a.URL) }); n >= 0 && s.machines[name].hasQuorum {
-			witnesses = append(witnesses, Witness{a, a.Members[n]})
+			witnesses = append(witnesses, Witness{a, a.Members[n], s.markAt(name)})
 		}
 	}
 	return witnesses
@@ -294,7 +335,7 @@ func describe(choice Choice) string {
 	text := "nothing"
 	switch {
 	case choice.Failure.Code != "":
-		return "an error: " + string(choice.Failure.Code)
+		return strings.TrimSpace("an error: " + string(choice.Failure.Code) + " " + choice.Failure.Fork)
 	case choice.Rule != "":
 		text = fmt.Sprintf("%s (%s)", names(list.Members)[1:], choice.Rule)
 	}
@@ -306,6 +347,7 @@ func describe(choice Choice) string {
 	add(list.ClusterID > 1, fmt.Sprintf("cluster %d", uint64(list.ClusterID)))
 	add(list.IsHidden, "hidden")
 	add(choice.Stray != nil, "passes over a stray member")
+	add(len(choice.Forks) > 0, "passes over a fork")
 	add(list.StrayOf != 0, fmt.Sprintf("refuses requests because of cluster %d", uint64(list.StrayOf)))
 	for _, earlier := range list.Earlier {
 		add(true, "keeps"+names(earlier))

@@ -39,6 +39,11 @@ type File struct {
 	Source Source      // how to ask its members
 	List   member.List // without a cluster ID if the file is FromEtcd
 	Pin    Pin         // the pin that the file stands for
+	Past   member.Past
+
+	// Registered are the peer URLs from a discovery service, if the cluster has one member. That may be a stray member,
+	// and the service isn't asked again.
+	Registered []string
 }
 
 // FileState describes the cluster file: missing, unreadable, or written for which source flags.

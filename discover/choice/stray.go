@@ -21,7 +21,7 @@ func (s *search) avoidStray(source Source) (beside []member.Foreign) {
 	lone := first.Answer
 	foreign, claimants := s.foreignAnswers(lone, targetsAt(source.URLs, source.Access))
 	for _, other := range claimants {
-		if s.outranks(other, s.askForRevision(lone)) {
+		if s.outranks(other, s.askForRevision(lone).Revision) {
 			s.stray = &lone
 			s.judgeAgain(Pin{ID: other.ClusterID, By: BySize, Basis: Found}, source, s.fillInIfHidden(other, source))
 			return nil
@@ -31,31 +31,51 @@ func (s *search) avoidStray(source Source) (beside []member.Foreign) {
 }
 
 // outranks reports whether a search without a pin prefers a claimant to a cluster of one with this revision.
-func (s *search) outranks(claimant Answer, lone Revision) bool {
+func (s *search) outranks(claimant Answer, lone int64) bool {
 	// A member that has never stored a key has nothing to lose, so the claimant needn't prove anything.
-	if lone.Number == member.EmptyRevision {
+	if lone == member.EmptyRevision {
 		return true
 	}
 	// Members that were started with the lone member's name, but never added, form an empty cluster that lists it.
-	return s.isConfirmed(claimant) && s.askForRevision(claimant).Number != member.EmptyRevision
+	return s.isConfirmed(claimant) && s.askForRevision(claimant).Revision != member.EmptyRevision
 }
 
-// strayOf returns Pin.StrayOf for the list that has won. A proxy that has found a stray member can't just leave it,
-// because clients may have written there. But it must not add to these writes, once another cluster is known to have more.
-func (s *search) strayOf(ours Answer) member.ClusterID {
-	isDecided := s.pin.Basis != Found || len(s.known.OwnURLs) > 0 // a promotion is a choice, too
-	if s.pin.StrayOf != 0 || isDecided || !s.isRefresh() || !isAlone(ours) {
-		return s.pin.StrayOf
+// checkedPin returns the pin for the list that has won, with StrayOf and FoundAt. A proxy that has found a stray member
+// can't just leave it, because clients may have written there. But it must not add to these writes, once another cluster
+// is known to have more than the member had before them.
+func (s *search) checkedPin(ours Answer) Pin {
+	pin := s.pin
+	if len(ours.Listed()) > 1 {
+		pin.FoundAt = 0
 	}
-	_, claimants := s.foreignAnswers(ours, s.namedOrSRV(ours))
+	isDecided := pin.Basis != Found || len(s.known.OwnURLs) > 0 // a promotion is a choice, too
+	if pin.StrayOf != 0 || isDecided || !s.isRefresh() || !isAlone(ours) {
+		return pin
+	}
+
+	named := s.namedOrSRV(ours)
+	isNew := s.known.Pin.ID == 0 && pin.By == ByAnswer
+	if isNew && len(named) > 1 { // no client has written yet
+		pin.FoundAt = max(s.askForRevision(ours).Revision, member.EmptyRevision)
+	}
+
+	own := pin.FoundAt
+	_, claimants := s.foreignAnswers(ours, named)
 	for _, other := range claimants {
-		theirs := s.askForRevision(other).Number
-		own := s.askForRevision(ours).Number
-		if own != 0 && theirs > own && (other.IsHidden || s.isConfirmed(other)) { // a hidden list can't have a witness
-			return other.ClusterID
+		theirs := s.askForRevision(other).Revision
+		if own == 0 {
+			own = s.askForRevision(ours).Revision
+		}
+		switch {
+		case own == 0 || theirs == 0: // one of the client ports is still closed
+		case theirs <= own: // both clusters may grow from now on, so only their present revisions can be compared
+			pin.FoundAt = 0
+		case other.IsHidden || s.isConfirmed(other): // a hidden list can't have a witness
+			pin.StrayOf = other.ClusterID
+			return pin
 		}
 	}
-	return 0
+	return pin
 }
 
 // silentBeside returns List.Silent. It asks nobody: step 2 has asked the named URLs of a cluster of one.
@@ -117,8 +137,8 @@ func (s *search) clustersOf(foreign, claimants []Answer) (clusters []member.Fore
 		other := member.Foreign{ClusterID: a.ClusterID, URL: a.URL, NeedsUser: a.IsHidden}
 		other.ListsMember = slices.ContainsFunc(witnesses, func(w Witness) bool { return w.ClusterID == a.ClusterID })
 		if slices.ContainsFunc(claimants, func(c Answer) bool { return c.Target == a.Target }) {
-			revision := s.askForRevision(a)
-			other.Revision, other.ClientURL = revision.Number, revision.ClientURL
+			position := s.askForRevision(a)
+			other.Revision, other.ClientURL = position.Revision, position.ClientURL
 		}
 		clusters = append(clusters, other)
 	}

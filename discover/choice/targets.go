@@ -36,7 +36,9 @@ func (s *search) listsAt(targets []Target, have Answer) []Answer {
 	if s.isStart() {
 		timeout = startCompareTimeout
 	}
-	return where(s.answersAt(targets, have, timeout), func(a Answer) bool { return !a.IsHidden && a.ClusterID == s.pin.ID })
+	return where(s.answersAt(targets, have, timeout), func(a Answer) bool {
+		return !a.IsHidden && a.ClusterID == s.pin.ID && s.checkMark(a) != Fork
+	})
 }
 
 // needsAnswer reports whether a quick search must wait for a machine that is off or far away. Usually, it has only been
@@ -170,6 +172,7 @@ func (s *search) named() (named []Target) {
 	case used == nil:
 		return s.known.Named
 	case used.Kind == Saved && s.file.State == ForSameFlags: // the file stands for the flags
+		named = targetsAt(s.file.Registered, Access{})
 		for _, source := range where(s.known.Sources, func(source Source) bool { return source.Kind == Static }) {
 			named = append(named, targetsAt(source.URLs, source.Access)...)
 		}

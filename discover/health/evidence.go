@@ -196,6 +196,7 @@ type Row struct {
 	OtherClusterRevision int64            `json:"other_cluster_revision,omitempty"` // 0 unless the other cluster has answered at a client URL
 	OtherClusterServed   bool             `json:"other_cluster_served,omitempty"`   // its peer port shows that the other cluster has had a quorum
 	Stray                bool             `json:"stray,omitempty"`                  // its peer port shows that the other cluster has only one member
+	IsFork               bool             `json:"fork,omitempty"`                   // the other cluster is the member itself, without its data: see member.Past.IsFork
 	OtherMembers         []member.Member  `json:"-"`                                // the member list at that peer port; nil if a proxy was asked
 
 	serverName    string // the name that the certificate at AnsweredAt must have; "" = the host

@@ -35,6 +35,9 @@ type Inspector struct {
 	// the proxy.
 	Endpoints []member.Endpoint
 
+	// Marks are those of the asking agent, or nil.
+	Marks remote.Marks
+
 	// ThroughProxy means that the fallbacks are a proxy whose certificates the caller doesn't have. A
 	// failed TLS handshake then says nothing about a member.
 	ThroughProxy bool
@@ -160,6 +163,7 @@ func (i *Inspector) markUnreachable(row *Row, m member.Member, clientURLs []stri
 		row.failedTLS = row.failedTLS || remote.TLSCause(err) != ""
 		if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok && !isLocal { // any etcd may be at localhost
 			row.OtherClusterID, row.OtherClusterRevision = wrong.Seen, wrong.Revision
+			row.IsFork = wrong.Fork != ""
 		}
 
 		cause, problem := i.causeAt(m, clientURL, err)
@@ -224,7 +228,7 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 	if err != nil {
 		return err
 	}
-	if err := remote.CheckMember(status.Header, m); err != nil {
+	if err := i.checkIdentity(ctx, c, status.Header, m); err != nil {
 		return err
 	}
 
@@ -246,7 +250,7 @@ func (i *Inspector) askWithAuth(ctx context.Context, c *clientv3.Client, clientU
 	case err != nil:
 		return err
 	default:
-		if err := remote.CheckMember(header, m); err != nil {
+		if err := i.checkIdentity(ctx, c, header, m); err != nil {
 			return err
 		}
 	}
@@ -272,6 +276,17 @@ func (i *Inspector) askWithAuth(ctx context.Context, c *clientv3.Client, clientU
 	row.fill(status)
 	row.laterRevision = 0 // the read was earlier
 	return nil
+}
+
+// checkIdentity returns an error if a header is from another member than m, or from a fork.
+func (i *Inspector) checkIdentity(ctx context.Context, c *clientv3.Client, header *pb.ResponseHeader, m member.Member) error {
+	if err := remote.CheckMember(header, m); err != nil || i.Marks == nil {
+		return err
+	}
+	if err := i.Marks.CheckMark(ctx, c.ActiveConnection(), header); errors.As(err, new(*member.WrongClusterError)) {
+		return err
+	}
+	return nil // the member's read shows any other failure
 }
 
 // setAnswered records where and how the member has answered.

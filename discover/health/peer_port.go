@@ -121,7 +121,7 @@ func (r *Row) addPeerAnswer(a peerAnswer, cluster member.ClusterID) {
 	r.PeerCertificate, r.PeerNoTLS, r.PeerOnlyTLS = a.Certificate, a.NoTLS, a.OnlyTLS
 	r.PeerClosed = connectionProblem(a.Err) == Stopped
 	switch problem := connectionProblem(a.Err); {
-	case cluster != 0 && a.ClusterID != 0 && a.ClusterID != cluster:
+	case cluster != 0 && a.ClusterID != 0 && (a.ClusterID != cluster || r.IsFork):
 		if r.OtherClusterID == 0 {
 			r.Problem, r.Reason = "", fmt.Sprintf("another cluster, %s, answers at its peer port", a.ClusterID)
 		}

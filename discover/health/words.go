@@ -66,11 +66,22 @@ func (v *Verdict) sentences(works string) string {
 
 // describeOtherCluster is for a cluster in whose place another one answers. The pin may be the mistake, so its origin is named.
 func (v *Verdict) describeOtherCluster() string {
+	if fork := v.Fork(); fork != "" {
+		return "Writes fail: " + fork + " " + member.LostData + "."
+	}
 	text := fmt.Sprintf("Writes fail: another cluster, %s, answers instead of ours", v.OtherCluster)
 	if wrong := v.evidence.WrongCluster; wrong != nil && wrong.PinnedBy != "" {
 		text += ", which is pinned by " + wrong.PinnedBy
 	}
 	return text + "."
+}
+
+// Fork names a member that runs without its data, and that the asking agent refuses. It returns "" if there is none.
+func (v *Verdict) Fork() string {
+	if forks := v.Members.Where(func(m *Row) bool { return m.IsFork }); len(forks) > 0 {
+		return forks[0].Name
+	}
+	return cmp.Or(v.evidence.WrongCluster, new(member.WrongClusterError)).Fork
 }
 
 // describeUnresolved is for a cluster that can't be asked because of DNS. A proxy's connections outlast the names.

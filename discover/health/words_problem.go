@@ -92,6 +92,8 @@ func (v *Verdict) describeMembersWith(code Code, members Rows, names string) str
 		return names + " member " + m.ID.String() + " is still joining"
 	case code == Unstarted:
 		return names + " member " + m.ID.String() + " was added, but has never started"
+	case m.IsFork:
+		return say("has", "have") + " lost data"
 	case m.OtherClusterID != 0 && !m.Answers():
 		return fmt.Sprintf("another cluster, %s, answers in place of %s", m.OtherClusterID, names)
 	}

@@ -184,9 +184,21 @@ type WrongClusterError struct {
 	Seen     ClusterID `json:"seen"`
 	Revision int64     `json:"-"`                   // of Seen; 0 = unknown
 	PinnedBy string    `json:"pinned_by,omitempty"` // the setting or file that contains Pinned, such as --cluster-id; may be empty
+
+	// Fork names the member if it has the pinned ID, but not the data: see Past.IsFork.
+	Fork string `json:"fork,omitempty"`
 }
 
+// LostData is said about a fork, after its name.
+const LostData = "has lost data, and runs without the members that may still have it"
+
+// WhyFork is why a fork isn't used.
+const WhyFork = "it " + LostData
+
 func (e *WrongClusterError) Error() string {
+	if e.Fork != "" {
+		return e.Fork + " " + LostData
+	}
 	text := fmt.Sprintf("a member of cluster %s answered instead of cluster %s", e.Seen, e.Pinned)
 	if e.PinnedBy != "" {
 		text += ", which is pinned by " + e.PinnedBy

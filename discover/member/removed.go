@@ -25,6 +25,14 @@ func HasID(members []Member, id MemberID) bool {
 	return id != 0 && slices.ContainsFunc(members, func(m Member) bool { return m.ID == id })
 }
 
+// ByID returns the first member with this ID, or the zero value.
+func ByID(members []Member, id MemberID) Member {
+	if n := slices.IndexFunc(members, func(m Member) bool { return m.ID == id }); n >= 0 {
+		return members[n]
+	}
+	return Member{}
+}
+
 // OnlyRemovedError reports that only removed members answer.
 type OnlyRemovedError struct {
 	ClusterID ClusterID `json:"cluster_id"`

@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"etcdops/discover/member"
 )
@@ -81,6 +84,18 @@ func CheckMember(header *pb.ResponseHeader, m member.Member) error {
 	}
 }
 
+// Marks remembers how far the members have come. discover.Follower implements it.
+type Marks interface {
+	// CheckMark records the mark in a header that has just arrived on a connection. It returns a
+	// *member.WrongClusterError if the member is a fork, and another error if it can't find that out.
+	CheckMark(ctx context.Context, conn *grpc.ClientConn, header *pb.ResponseHeader) error
+}
+
+// MarkOf returns the mark in a header, which may be nil.
+func MarkOf(header *pb.ResponseHeader) member.Mark {
+	return member.Mark{Member: member.MemberID(header.GetMemberId()), Term: header.GetRaftTerm(), Revision: header.GetRevision()}
+}
+
 // CheckCluster returns an error unless a response has the pinned cluster ID or, if that is 0, any ID.
 func CheckCluster(pinned, seen member.ClusterID) error {
 	switch {
@@ -108,6 +123,11 @@ func LogIn(ctx context.Context, c *clientv3.Client, login Credentials) (context.
 // IsDenied reports whether a call was refused because it had no user, or the user lacks a permission.
 func IsDenied(err error) bool {
 	return errors.Is(err, ErrNeedsUser) || errors.Is(err, rpctypes.ErrPermissionDenied)
+}
+
+// IsAboutLogin reports whether gRPC's error has the code of a missing user, an invalid token or a missing permission.
+func IsAboutLogin(err error) bool {
+	return slices.Contains([]codes.Code{codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied}, status.Code(err))
 }
 
 // IsLearner reports whether a call was refused because the member is a learner. The code of this error depends

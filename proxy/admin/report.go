@@ -40,6 +40,7 @@ type Status struct {
 	NoProxy          bool              `json:"-"`                       // no proxy is running, so nothing checks the members
 	NotReady         []prose.Text      `json:"not_ready"`               // why /readyz fails; empty if it succeeds
 	WrongCluster     member.ClusterID  `json:"wrong_cluster,omitempty"` // the other cluster that answers, if no request can be served
+	Rollback         *member.Rollback  `json:"went_back,omitempty"`     // nil unless the cluster has gone back in the last day
 
 	OpenTo      string     `json:"open_to,omitempty"`      // the setting --open-to; "" from an agent up to 1.3.0
 	RefusedURLs []string   `json:"refused_urls,omitempty"` // the URLs that would be open, but refuse clients without a certificate

@@ -98,7 +98,7 @@ func (p *planner) absent(members health.Rows) {
 // takeOtherData returns the step that gives up our cluster for another, which answers in a member's place. It must
 // follow the steps that keep our cluster. There is none on a promoted member, which can't change its cluster.
 func (p *planner) takeOtherData(cause health.Code, m health.Row) []Step {
-	isReplaced := cause == health.Unusable && m.OtherClusterID != 0
+	isReplaced := cause == health.Unusable && m.OtherClusterID != 0 && !m.IsFork
 	if !isReplaced || !p.HasQuorum() || p.Evidence().Own != nil {
 		return nil
 	}

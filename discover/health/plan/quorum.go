@@ -46,7 +46,11 @@ func (p *planner) firstQuorum() {
 func (p *planner) otherCluster() {
 	voters := p.Members.Voters()
 	step := Step{Action: health.Start, Cause: health.OtherCluster, Members: voters.Without(voters.Where((*health.Row).Runs)...)}
-	if len(p.With(health.OtherCluster)) > 0 || len(voters) == 0 {
+	switch replaced := p.With(health.OtherCluster); {
+	case p.Fork() != "": // the cluster would take it back with all that has been written there
+		p.steps = append(p.steps, Step{Action: health.StopMember, Cause: health.OtherCluster, Members: replaced})
+		step.Members = step.Members.Without(replaced...)
+	case len(replaced) > 0 || len(voters) == 0:
 		step.Action = health.Examine
 	}
 	if p.Evidence().Own == nil {

@@ -2,15 +2,13 @@ package probe
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
@@ -66,6 +64,13 @@ func (c *conn) ping(ctx context.Context) (state.Pong, member.MemberID, error) {
 	if t.Options.IsRemoved != nil && t.Options.IsRemoved(id) { // at a name that it doesn't advertise, or behind a load balancer
 		return pong, 0, fmt.Errorf("the removed member %s answers", id)
 	}
+	if t.Options.Marks != nil { // a fork has a known URL and ID, so it would get requests before any refresh
+		if err := t.Options.Marks.CheckMark(ctx, c.client, answer.GetHeader()); errors.As(err, new(*member.WrongClusterError)) {
+			return pong, 0, err
+		} else if err != nil {
+			return pong, 0, c.explain(ctx, err, nil)
+		}
+	}
 
 	pong.RefusesNoUser, pong.CertName = hidesUser && answer == nil, t.certName()
 	if hidesUser && remote.IsForbidden(answer) {
@@ -92,9 +97,6 @@ func (c *conn) pingLink(ctx context.Context, p state.Probe) (member.MemberID, er
 	return id, err
 }
 
-// loginCodes are those of etcd's errors for a missing user, an invalid token and a missing permission.
-var loginCodes = []codes.Code{codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied}
-
 // whoLeads returns the leader and the term that the member knows. Either is 0 if it is unknown: with auth, only the
 // term can be asked without a login.
 func (c *conn) whoLeads(ctx context.Context) (leader member.MemberID, term uint64) {
@@ -104,7 +106,7 @@ func (c *conn) whoLeads(ctx context.Context) (leader member.MemberID, term uint6
 		if err == nil {
 			return member.MemberID(answer.GetLeader()), answer.GetRaftTerm()
 		}
-		c.needsLogin.Store(slices.Contains(loginCodes, status.Code(err)))
+		c.needsLogin.Store(remote.IsAboutLogin(err))
 	}
 	answer, _, _ := remote.WatchNothing(ctx, c.client)
 	return 0, answer.GetHeader().GetRaftTerm()

@@ -37,6 +37,8 @@ type Options struct {
 	Explain func(err error) error
 	// IsRemoved reports whether a member must get no requests: see member.Removed. It may be nil.
 	IsRemoved func(member.MemberID) bool
+	// Marks checks the answer to each ping. It may be nil.
+	Marks remote.Marks
 	// AllowClientCertCN lets requests without a token run as the user named in our certificate.
 	AllowClientCertCN bool
 	DialTimeout       time.Duration   // 0 means no limit

@@ -143,9 +143,10 @@ func (m *Machine) advanceLink(e *endpoint) {
 	if e.state == Looping || e.check.probe != 0 || l.ping != 0 || !m.dueOrWake(l.probedAt.Add(interval)) {
 		return
 	}
+	hadClients := m.total().Sessions > 0 || m.total().LastSession.After(l.probedAt) // their writes raise the member's mark
 	l.probedAt = m.now
 	m.wakeBy(m.now.Add(interval))
-	if l.isPingWanted || e.rtt.isUncertain() || m.total().Sessions > 0 || e.facts.RefusesNoUser {
+	if l.isPingWanted || e.rtt.isUncertain() || hadClients || e.facts.RefusesNoUser {
 		l.isPingWanted = false
 		m.ping(e)
 	}

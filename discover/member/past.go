@@ -1,0 +1,119 @@
+package member
+
+import (
+	"cmp"
+	"math/bits"
+	"slices"
+	"time"
+)
+
+// Mark is how far a member had come when it answered. Each response header has these numbers, even without a login. A
+// member only opens its client port after it has replayed its log, so it never answers behind its own mark unless it
+// has lost data.
+type Mark struct {
+	Member   MemberID `json:"member"`
+	Term     uint64   `json:"term"`
+	Revision int64    `json:"revision"`
+
+	// IsFork means that the member has been refused: see Past.IsFork. Its own clients may raise its revision above the
+	// mark, and it would then look like a recovered member.
+	IsFork bool `json:"fork,omitempty"`
+}
+
+func (m Mark) isBehind(earlier Mark) bool {
+	return m.Term < earlier.Term || m.Revision < earlier.Revision
+}
+
+// Past is what a proxy has seen of its cluster's history. It has a mark for each member, and none for the cluster,
+// because --force-new-cluster keeps only the survivor's own log, which may lack the last writes. The zero value knows
+// nothing, and no method changes a Past.
+type Past struct {
+	ClusterID ClusterID `json:"-"`
+	Voters    int       `json:"-"` // how many voters the cluster is known to have
+
+	Marks    []Mark    `json:"marks,omitempty"` // the highest for each member, sorted by its ID
+	Rollback *Rollback `json:"went_back,omitempty"`
+}
+
+// Rollback records that a cluster has returned to an earlier state, as after a restore with the old token.
+type Rollback struct {
+	At   time.Time `json:"at"` // when the proxy noticed it
+	From int64     `json:"from_revision"`
+	To   int64     `json:"to_revision"`
+}
+
+// MayFork reports whether a member's list is so short that a quorum of the known voters could exist beside it. That is
+// one of three, or two of five, and never so in a cluster of one or two.
+func (p Past) MayFork(list []Member) bool {
+	started := slices.DeleteFunc(Voters(list), func(m Member) bool { return !m.Started() })
+	return len(p.Marks) > 0 && len(list) > 0 && p.leavesQuorum(len(started))
+}
+
+func (p Past) leavesQuorum(apart int) bool { return p.Voters-apart >= Quorum(p.Voters) }
+
+// IsSuspect reports whether a member is behind its own mark, or has been refused. One without a mark must be behind all others.
+func (p Past) IsSuspect(now Mark) bool {
+	if own := p.MarkOf(now.Member); own.Member != 0 {
+		return own.IsFork || now.isBehind(own)
+	}
+	return len(p.Marks) > 0 && !slices.ContainsFunc(p.Marks, func(other Mark) bool { return !now.isBehind(other) })
+}
+
+// IsFork reports whether a member has lost data, and runs apart from a quorum that may still have it. A cluster's first
+// member does that if it starts without its data, because its flags name only itself, and etcd derives the IDs from them.
+// list is the member's own, and is empty if auth hides it.
+func (p Past) IsFork(now Mark, list []Member) bool {
+	if len(list) > 0 {
+		return p.MayFork(list) && p.IsSuspect(now)
+	}
+
+	// After a restore of all members, the others soon answer behind their marks, too.
+	otherForks := slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return !m.IsFork || m.Member == now.Member })
+	return p.HasGoneBack(now) && p.leavesQuorum(1+len(otherForks))
+}
+
+// HasGoneBack reports whether a member is behind its own mark.
+func (p Past) HasGoneBack(now Mark) bool { return now.isBehind(p.MarkOf(now.Member)) }
+
+// MarkOf returns a member's mark, or the zero value.
+func (p Past) MarkOf(id MemberID) Mark {
+	if n := slices.IndexFunc(p.Marks, func(m Mark) bool { return m.Member == id }); n >= 0 {
+		return p.Marks[n]
+	}
+	return Mark{}
+}
+
+// With returns the Past after an answer. The member's mark never falls, but takes IsFork from the answer.
+func (p Past) With(now Mark) Past {
+	own := p.MarkOf(now.Member)
+	now.Term, now.Revision = max(now.Term, own.Term), max(now.Revision, own.Revision)
+	p.Marks = append(slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return m == own }), now)
+	slices.SortFunc(p.Marks, func(a, b Mark) int { return cmp.Compare(a.Member, b.Member) })
+	return p
+}
+
+// For returns the Past of the cluster with this list, without the marks of members that have left. While the list may be
+// outdated, the earlier lists count too.
+func (p Past) For(list List) Past {
+	if p.ClusterID != list.ClusterID {
+		p = Past{ClusterID: list.ClusterID}
+	}
+
+	p.Voters = len(Voters(list.Members))
+	for _, earlier := range list.Earlier {
+		p.Voters = max(p.Voters, len(Voters(earlier)))
+	}
+	// A stand-in for a hidden list has no ID, and may be any member.
+	isComplete := len(list.Earlier) == 0 && !slices.ContainsFunc(list.Members, func(m Member) bool { return m.ID == 0 })
+	p.Marks = slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return isComplete && !HasID(list.Members, m.Member) })
+	return p
+}
+
+// Rounded returns the Past with each revision rounded down to a power of two, so that it rarely needs to be saved.
+func (p Past) Rounded() Past {
+	p.Marks = slices.Clone(p.Marks)
+	for n, m := range p.Marks {
+		p.Marks[n].Revision = 1 << bits.Len64(uint64(m.Revision)) >> 1
+	}
+	return p
+}
