@@ -37,8 +37,8 @@ groups:
         annotations:
           summary: Another etcd cluster answers the proxy at {{ $labels.instance }}
           description: >-
-            Another cluster answers at the members' addresses, or beside a stray member that the
-            proxy has found, so the proxy refuses requests. To see both IDs, run: etcdops proxy
+            Another cluster or a member without its data answers at the members' addresses, or the
+            proxy has found a stray member, so it refuses requests. To see which, run: etcdops proxy
             status. If you have restored the cluster from a snapshot, run this command on the
             proxy's machine: etcdops proxy accept-cluster ID. If not, first find out what is
             listening at these addresses. See docs/restore.md.
