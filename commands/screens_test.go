@@ -115,6 +115,8 @@ const (
 	notChosen   = "the proxy waits for the choice of a cluster"
 	besideEmpty = "an empty cluster lists the only member"
 	restored    = "the cluster was restored"
+	wiped       = "the first member runs without its data"
+	wentBack    = "the whole cluster has gone back"
 	retired     = "only a retired machine answers"
 	recovering  = "a recovery is running"
 	withoutLog  = "a database but no log, which only members --check notices"
@@ -169,6 +171,9 @@ var clusters = []screenCluster{
 	{"one forwarded port", newMembers(forwarded(healthy), onlyHeard, onlyHeard)},
 	{"a stopped container, behind forwarded ports", newMembers(forwarded(cannotReach(3)), forwarded(cannotReach(3)), unresolved)},
 	{withoutLog, newMembers(ledBy(1), ledBy(1), ledBy(1))},
+	{wiped, newMembers(fork, down, down)},
+	{"the others serve beside a wiped member", newMembers(healthy, healthy, fork)},
+	{wentBack, newMembers(healthy, healthy, healthy)},
 	{restored, newMembers(replaced, replaced, replaced)},
 	{"all members down", newMembers(down, down, down)},
 	{"nothing found", nil},
@@ -242,6 +247,14 @@ var errRestored = &member.WrongClusterError{Pinned: 0x6f0216a79109344e, Seen: 0x
 func replaced(m *health.Row) {
 	down(m)
 	m.Problem, m.Reason, m.OtherClusterID, m.Why = "", "", errRestored.Seen, prose.OfError(errRestored)
+}
+
+var errFork = &member.WrongClusterError{Pinned: 0x6f0216a79109344e, Seen: 0x6f0216a79109344e, Fork: "m1"}
+
+func fork(m *health.Row) {
+	down(m)
+	m.Problem, m.OtherClusterID, m.Stray, m.IsFork = "", errFork.Seen, true, true
+	m.Reason = member.WhyFork
 }
 
 func failing(api, call string, failure member.Failure) func(*health.Row) {
@@ -418,6 +431,8 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 		answer.Earlier = []member.Member{{ID: firstID}, {ID: firstID + 1}, {ID: 4, Name: "m4", ClientURLs: []string{"http://10.0.0.4:2379"}}}
 	case restored:
 		answer.WrongCluster, answer.RefreshError = errRestored, prose.F("%s; %s", errRestored, errRestored.Hint(""))
+	case wiped:
+		answer.WrongCluster, answer.RefreshError = errFork, prose.F("%s; %s", errFork, errFork.Hint(""))
 	case recovering:
 		answer.Recovering = "m3"
 	}
@@ -437,6 +452,12 @@ func (in screenCluster) status() *lookup.Status {
 	}
 	if why := r.Cluster.RefreshError; in.name == restored {
 		r.Status.NotReady = []prose.Text{"wrong cluster: " + why, "stale list: the member list is 12m0s old, and the last refresh failed: " + why}
+	}
+	if in.name == wiped {
+		r.Status.NotReady = []prose.Text{"wrong cluster: " + r.Cluster.RefreshError}
+	}
+	if in.name == wentBack {
+		r.Status.Rollback = &member.Rollback{At: time.Now().Add(-3 * time.Hour), From: 48211, To: 31007}
 	}
 	if in.name == onlyRemoved {
 		r.Status.NotReady = []prose.Text{prose.F("%s; %s", r.Cluster.OnlyRemoved, r.Cluster.OnlyRemoved.Hint(""))}

@@ -116,7 +116,7 @@ func (a *adviser) fork(s plan.Step, name string) words {
 	case health.Start:
 		return say(prose.F("Start etcd on %s%s", cmp.Or(machines(s.Members), "the other members"), a.howToStart()))
 	default:
-		return say(prose.F("Stop etcd on %s. The cluster may take it back with any keys that were written there, so it must join again: see `etcdops help lost-data`", name))
+		return say(prose.F("Stop etcd on %s, or the cluster may take it back with any keys that were written there. Unless its data is only unmounted or moved, see `etcdops help lost-data`", name))
 	}
 }
 

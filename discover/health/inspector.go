@@ -171,6 +171,9 @@ func (i *Inspector) markUnreachable(row *Row, m member.Member, clientURLs []stri
 		row.Problem = cmp.Or(row.Problem, problem)
 	}
 	row.Reason = strings.Join(causes, "; ")
+	if row.IsFork {
+		row.Reason = member.WhyFork
+	}
 }
 
 // causeAt explains the error at one of a member's client URLs. problem is "" if the error says nothing about the member.

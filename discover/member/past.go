@@ -45,8 +45,7 @@ type Rollback struct {
 // MayFork reports whether a member's list is so short that a quorum of the known voters could exist beside it. That is
 // one of three, or two of five, and never so in a cluster of one or two.
 func (p Past) MayFork(list []Member) bool {
-	started := slices.DeleteFunc(Voters(list), func(m Member) bool { return !m.Started() })
-	return len(p.Marks) > 0 && len(list) > 0 && p.leavesQuorum(len(started))
+	return len(p.Marks) > 0 && len(list) > 0 && p.leavesQuorum(len(Voters(list)))
 }
 
 func (p Past) leavesQuorum(apart int) bool { return p.Voters-apart >= Quorum(p.Voters) }

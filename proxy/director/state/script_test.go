@@ -175,6 +175,9 @@ func (s *script) event(name string, id ID, args []string) Event {
 			UsualDelay: time.Duration(number(args, "usual-ms")) * time.Millisecond,
 		}
 		return Tick{}
+	case "client-left":
+		s.usage[id] = Usage{LastSession: s.now}
+		return Tick{}
 	case "link-ended":
 		return LinkEnded{link(), args[0] == "broken"}
 	case "link-silent":

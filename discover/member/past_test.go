@@ -1,0 +1,87 @@
+package member
+
+import (
+	"fmt"
+	"testing"
+)
+
+// listOfSize returns started voters with the IDs 1 to size.
+func listOfSize(size int) (list []Member) {
+	for n := 1; n <= size; n++ {
+		list = append(list, Member{ID: MemberID(n), Name: fmt.Sprint("m", n)})
+	}
+	return list
+}
+
+// pastOfSize returns the Past of a cluster whose members have all been seen in term 3, at revision 100.
+func pastOfSize(size int) Past {
+	past := Past{}.For(List{ClusterID: 1, Members: listOfSize(size)})
+	for _, m := range listOfSize(size) {
+		past = past.With(Mark{Member: m.ID, Term: 3, Revision: 100})
+	}
+	return past
+}
+
+var wiped = Mark{Member: 1, Term: 2, Revision: EmptyRevision}
+
+func TestShortLists(t *testing.T) {
+	for voters, longest := range map[int]int{1: 0, 2: 0, 3: 1, 4: 1, 5: 2, 7: 3} {
+		for size := 1; size <= voters; size++ {
+			if got := pastOfSize(voters).IsFork(wiped, listOfSize(size)); got != (size <= longest) {
+				t.Errorf("%d of %d voters: a fork is %v", size, voters, got)
+			}
+		}
+	}
+
+	growing := append(listOfSize(1), Member{ID: 8}, Member{ID: 9, Name: "m9", IsLearner: true})
+	if !pastOfSize(3).IsFork(wiped, growing) {
+		t.Error("a learner or an unstarted member counts")
+	}
+}
+
+func TestEitherNumberShowsAFork(t *testing.T) {
+	for _, test := range []struct {
+		term     uint64
+		revision int64
+		isFork   bool
+	}{{3, 100, false}, {4, 100, false}, {4, 99, true}, {2, 100, true}, {2, 1 << 30, true}} {
+		if got := pastOfSize(3).IsFork(Mark{Member: 1, Term: test.term, Revision: test.revision}, listOfSize(1)); got != test.isFork {
+			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}
+
+// Without a list, members are forks until so many have gone back that no quorum is left.
+func TestForksWithHiddenLists(t *testing.T) {
+	past := pastOfSize(5)
+	for n, want := range []bool{true, true, false} {
+		now := Mark{Member: MemberID(n + 1), Term: 2, Revision: 40}
+		if now.IsFork = past.IsFork(now, nil); now.IsFork != want {
+			t.Errorf("member %d: a fork is %v", n+1, now.IsFork)
+		}
+		past = past.With(now)
+	}
+	if past.IsFork(Mark{Member: 1, Term: 4, Revision: 100}, nil) {
+		t.Error("a member that the cluster has taken back is still a fork")
+	}
+}
+
+func TestPastFollowsTheList(t *testing.T) {
+	past := pastOfSize(3)
+	for name, test := range map[string]struct {
+		list          List
+		voters, marks int
+	}{
+		"shrunk":          {List{ClusterID: 1, Members: listOfSize(1)}, 1, 1},
+		"maybe outdated":  {List{ClusterID: 1, Members: listOfSize(1), Earlier: [][]Member{listOfSize(3)}}, 3, 3},
+		"hidden":          {List{ClusterID: 1, Members: []Member{{Name: "m1:2379"}, {Name: "m2:2379"}}}, 2, 3},
+		"another cluster": {List{ClusterID: 2, Members: listOfSize(3)}, 3, 0},
+	} {
+		if got := past.For(test.list); got.Voters != test.voters || len(got.Marks) != test.marks {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+	if len(past.Marks) != 3 || past.Rounded().Marks[0].Revision != 64 || past.Marks[0].Revision != 100 {
+		t.Errorf("the Past has changed to %+v", past)
+	}
+}
