@@ -89,6 +89,24 @@ groups:
             are lost, recover the cluster from the member with the newest data. For the steps, run:
             etcdops help no-quorum.
 
+      # After its restart, a promoted member only has etcd's metrics, which show the calls that an alarm has refused.
+      - alert: EtcdopsWritesFail
+        expr: >-
+          etcdops_proxy_writes_fail == 1
+          or sum by (job, instance) (rate(grpc_server_handled_total{job="etcdops", grpc_code="DataLoss"}[2m])) > 0
+          or (
+            sum by (job, instance) (rate(grpc_server_handled_total{job="etcdops", grpc_code="ResourceExhausted"}[2m])) > 0
+            and on (job, instance) etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.8
+          )
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Writes fail at the etcd endpoint at {{ $labels.instance }}, although it has a quorum
+          description: >-
+            The database is full, the members have different data, or each write times out. To see
+            the cause and the steps, run: etcdops proxy status.
+
       # After a restart of the service, EtcdopsProxyGone fires instead.
       - alert: EtcdopsMemberNotAnswering
         expr: etcdops_member_up == 0

@@ -28,6 +28,7 @@ func (s *Server) CheckMembers() {
 func (s *Server) Evidence() member.ClusterHistory {
 	seen := s.director.Evidence()
 	seen.Space = s.counters.Outcomes.Space.Evidence()
+	seen.Writes = s.counters.Outcomes.WriteTimeouts.Evidence().Merge(member.History{Good: seen.Space.Good})
 	return seen
 }
 

@@ -132,6 +132,8 @@ func (r reporter) Status() admin.Status { return r.list.Status() }
 
 func (reporter) Health(context.Context, admin.HealthQuery) admin.Health { return admin.Healthy }
 
+func (reporter) WritesFail(*admin.Status, *admin.Stats) bool { return false }
+
 func (r reporter) Stats() admin.Stats {
 	st := r.server.Stats()
 	st.Refreshes = r.list.Refreshes()

@@ -72,9 +72,10 @@ type agent struct {
 	follower *discover.Follower // asks the cluster for its members
 	members  *proxy.MemberList  // refreshes the follower's list, and passes it to the proxy
 	tls      atomic.Pointer[tlsFiles]
-	loading  sync.Mutex                   // held while tls is replaced
-	metrics  []func()                     // close the listeners of --listen-metrics-urls
-	alarms   alarmCache                   // the members' last answers about alarms, for /health
+	loading  sync.Mutex // held while tls is replaced
+	metrics  []func()   // close the listeners of --listen-metrics-urls
+	alarms   alarmCache // the members' last answers about alarms
+	handlers *handlers
 	ports    *ports.Group                 // the client listeners, which listen opens and serve passes to a proxy
 	server   atomic.Pointer[proxy.Server] // nil if no proxy is running
 	counted  atomic.Pointer[admin.Stats]  // the final counters of the last proxy; nil if none has stopped yet
@@ -246,6 +247,7 @@ func (a *agent) prepareMembers() error {
 	sources.UsesFallback = a.members.UsesFallback
 	a.follower = discover.NewFollower(a.promoter.Sources(sources))
 	a.members.Source = a.follower
+	a.handlers = &handlers{agent: a}
 	a.promoter.SetFollower(a.follower)
 	return nil
 }
@@ -286,7 +288,7 @@ func (a *agent) openControl() error {
 	}
 	a.undo = append(a.undo, func() { _ = lock.Close() })
 
-	stop, err := (&handlers{agent: a}).serve(context.WithoutCancel(a.ctx))
+	stop, err := a.handlers.serve(context.WithoutCancel(a.ctx))
 	if err != nil {
 		return err
 	}

@@ -23,11 +23,12 @@ import (
 	"etcdops/proxy/traffic"
 )
 
-// handlers answer the requests that commands send to the control socket.
+// handlers answer the requests that commands send to the control socket, and those for metrics.
 type handlers struct {
 	*agent
 	collector health.Collector
 	timeline  health.Timeline
+	writes    writeChecks
 	recovery  lastRecovery
 	checking  sync.Mutex // held while a recovery is checked and begun
 }
@@ -151,7 +152,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 		if s := h.server.Load(); s != nil {
 			seen = s.Evidence()
 		}
-		h.timeline.Mark(&report.Evidence, began, seen)
+		h.addWrites(&report.Evidence, began, seen)
 	}
 	return report, nil
 }
@@ -283,5 +284,10 @@ func (h *handlers) discovery(ctx context.Context, _ struct{}) (control.Discovery
 // maintain makes a call with the proxy's TLS files. Even a read-only proxy makes such calls: only root and the agent's
 // own user can ask for them, and both can read those files.
 func (h *handlers) maintain(ctx context.Context, r maintenance.Request) (maintenance.Answer, error) {
-	return maintenance.Direct{Access: h.follower.Inspector(r.User).Access, List: h.follower.Last()}.Call(ctx, r)
+	began := time.Now()
+	answer, err := maintenance.Direct{Access: h.follower.Inspector(r.User).Access, List: h.follower.Last()}.Call(ctx, r)
+	if r.Operation == maintenance.ProbeWrites && err == nil && ctx.Err() == nil {
+		h.writes.probe.Store(&timedProbe{answer.Failure, began, time.Now()})
+	}
+	return answer, err
 }

@@ -3,10 +3,10 @@ package agent
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -15,13 +15,6 @@ import (
 	"etcdops/discover/remote"
 	"etcdops/proxy/admin"
 )
-
-// alarmTimeout is how long a probe waits for a member to report its alarms.
-const alarmTimeout = 2 * time.Second
-
-// firstWithoutV2 is etcd 3.6, as health.MinorOf writes it. In earlier versions, /health may add an entry to the raft log:
-// see cluster.Learner.Read.
-const firstWithoutV2 = 3006
 
 // Health implements admin.Reporter. A member's etcd answers for itself. A proxy answers from what it knows, so that
 // the probes of many machines cause no quorum reads.
@@ -41,57 +34,15 @@ func (a *agent) Health(ctx context.Context, q admin.HealthQuery) admin.Health {
 	if health := status.ProxyHealth(q); health != admin.Healthy || (q.ExcludeNoSpace && q.ExcludeCorrupt) {
 		return health
 	}
-	q.Serializable = true
-	return a.alarms.get(q, a.conf.RefreshInterval, func() (admin.Health, error) { return a.askAlarms(status.Endpoints, q) })
-}
-
-// askAlarms asks one of the members in use for the cluster's alarms.
-func (a *agent) askAlarms(endpoints []member.Endpoint, q admin.HealthQuery) (admin.Health, error) {
-	used := slices.DeleteFunc(endpoints, func(e member.Endpoint) bool { return !e.Used })
-	if len(used) == 0 {
-		return admin.Healthy, nil
+	var exclude string
+	switch {
+	case q.ExcludeNoSpace:
+		exclude = remote.AlarmNoSpace
+	case q.ExcludeCorrupt:
+		exclude = remote.AlarmCorrupt
 	}
-
-	chosen, serverName := used[rand.N(len(used))], ""
-	for _, m := range a.follower.Last().Members {
-		if m.ID == chosen.MemberID {
-			serverName = m.ServerName
-		}
-	}
-
-	ctx, cancel := context.WithTimeout(a.ctx, alarmTimeout) // not the probe's context: other probes get this answer too
-	defer cancel()
-	dialer := a.follower.Inspector(remote.Credentials{}).Dialer(serverName)
-	client, probed, err := dialer.Probe(ctx, chosen.URL)
-	if err != nil {
-		return admin.Healthy, err
-	}
-	defer client.Close()
-
-	// Before etcd 3.6, prefer the status, which causes no write. With auth, it needs a user, and /health has to do.
-	if health.MinorOf(probed.Version) < firstWithoutV2 {
-		status, err := client.Status(ctx, chosen.URL)
-		if err == nil {
-			return healthDuring(remote.ParseAlarms(status.Errors), q), nil
-		} else if !remote.IsDenied(err) {
-			return admin.Healthy, err
-		}
-	}
-
-	dialer.Query = q.String() // /health needs neither a quorum nor a user
-	health, err := readHealth(dialer.Get(ctx, chosen.URL, "/health"))
-	if !strings.HasPrefix(health.Reason, "ALARM") { // other reasons only concern that member
-		health = admin.Healthy
-	}
-	return health, err
-}
-
-// healthDuring returns what etcd's /health says about these alarms.
-func healthDuring(alarms []remote.Alarm, q admin.HealthQuery) admin.Health {
-	for _, alarm := range alarms {
-		if (alarm.Kind == remote.AlarmNoSpace && !q.ExcludeNoSpace) || (alarm.Kind == remote.AlarmCorrupt && !q.ExcludeCorrupt) {
-			return admin.Unhealthy("ALARM " + alarm.Kind)
-		}
+	if last, _ := a.alarm(a.anyEndpoint(), exclude, a.conf.RefreshInterval); last.Kind != "" {
+		return admin.Unhealthy("ALARM " + last.Kind)
 	}
 	return admin.Healthy
 }
@@ -106,34 +57,53 @@ func readHealth(response remote.Response, err error) (health admin.Health, _ err
 	return health, nil
 }
 
-// alarmCache has the members' last answer to each query. However many probes there are, they cost the cluster little.
+// anyEndpoint returns one of the endpoints in use, or nil.
+func (a *agent) anyEndpoint() *health.AlarmSource {
+	used := slices.DeleteFunc(a.members.Status().Endpoints, func(e member.Endpoint) bool { return !e.Used })
+	if len(used) == 0 {
+		return nil
+	}
+	chosen := used[rand.N(len(used))]
+	return &health.AlarmSource{URL: chosen.URL, ServerName: member.ByID(a.follower.Last().Members, chosen.MemberID).ServerName}
+}
+
+// alarm returns the result of health.Inspector.ReadAlarm from the cache. at may be nil.
+func (a *agent) alarm(at *health.AlarmSource, exclude string, maxAge time.Duration) (last health.AlarmReading, isCurrent bool) {
+	return a.alarms.get(exclude, maxAge, func() (*health.AlarmReading, error) {
+		if at == nil {
+			return nil, errors.New("no endpoint is in use")
+		}
+		return a.follower.Inspector(remote.Credentials{}).ReadAlarm(a.ctx, *at, exclude) // not the caller's context: others get this answer too
+	})
+}
+
+// alarmCache has the last reading for each excluded kind. However many probes there are, they cost the cluster little.
 type alarmCache struct {
 	mu      sync.Mutex
-	answers map[admin.HealthQuery]alarmAnswer
+	answers map[string]alarmAnswer
 }
 
 type alarmAnswer struct {
-	health admin.Health
-	at     time.Time
+	reading   health.AlarmReading
+	askedAt   time.Time
+	isCurrent bool // the last attempt has succeeded
 }
 
-// get calls ask if the last attempt is older than maxAge. After an error, the last answer stays.
-func (c *alarmCache) get(q admin.HealthQuery, maxAge time.Duration, ask func() (admin.Health, error)) admin.Health {
+// get calls ask if the last attempt is older than maxAge. After an error, the last reading stays, but isn't current.
+func (c *alarmCache) get(exclude string, maxAge time.Duration, ask func() (*health.AlarmReading, error)) (_ health.AlarmReading, isCurrent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.answers == nil {
-		c.answers = map[admin.HealthQuery]alarmAnswer{}
+		c.answers = map[string]alarmAnswer{}
 	}
-	last, isKnown := c.answers[q]
-	if !isKnown {
-		last.health = admin.Healthy
-	}
-	if time.Since(last.at) >= maxAge {
-		if health, err := ask(); err == nil {
-			last.health = health
+	last := c.answers[exclude]
+	if time.Since(last.askedAt) >= maxAge {
+		reading, err := ask()
+		if err == nil {
+			last.reading = *reading
 		}
-		last.at = time.Now()
-		c.answers[q] = last
+		last.askedAt, last.isCurrent = time.Now(), err == nil
+		c.answers[exclude] = last
 	}
-	return last.health
+	return last.reading, last.isCurrent
 }

@@ -6,24 +6,25 @@ import (
 	"testing/synctest"
 	"time"
 
-	"etcdops/proxy/admin"
+	"etcdops/discover/health"
+	"etcdops/discover/remote"
 )
 
 // Probes ask the cluster once in each interval, and a failed attempt doesn't clear an alarm.
 func TestAlarmCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var cache alarmCache
-		asked, full := 0, admin.Unhealthy("ALARM NOSPACE")
+		asked := 0
 		for range 60 {
-			got := cache.get(admin.HealthQuery{}, 30*time.Second, func() (admin.Health, error) {
+			got, isCurrent := cache.get("", 30*time.Second, func() (*health.AlarmReading, error) {
 				asked++
 				if asked > 1 {
-					return admin.Healthy, io.EOF
+					return nil, io.EOF
 				}
-				return full, nil
+				return &health.AlarmReading{Kind: remote.AlarmNoSpace}, nil
 			})
-			if got != full {
-				t.Fatalf("got %v", got)
+			if got.Kind != remote.AlarmNoSpace || isCurrent != (asked == 1) {
+				t.Fatalf("got %v, current: %v", got, isCurrent)
 			}
 			time.Sleep(time.Second)
 		}

@@ -39,7 +39,7 @@ func (a *agent) serveMetrics(besideEtcd bool) error {
 			}})
 		}
 		a.logger.Info("serving /livez, /readyz and /metrics", "url", u.String(), "address", l.Addr().String())
-		a.metrics = append(a.metrics, admin.Serve(context.WithoutCancel(a.ctx), l, admin.NewHandler(a, a.promoter, a.logger), a.conf.IdleTimeout, a.logger))
+		a.metrics = append(a.metrics, admin.Serve(context.WithoutCancel(a.ctx), l, admin.NewHandler(a.handlers, a.promoter, a.logger), a.conf.IdleTimeout, a.logger))
 	}
 	return nil
 }

@@ -137,7 +137,7 @@ func (c *cluster) usable() error {
 	}
 
 	for _, m := range c.voters() {
-		if m.DBSize == health.DBSizeUnknown { // with auth, the status is only requested after the read
+		if !m.HasStatus() { // with auth, the status is only requested after the read
 			return console.MarkRetryable(refusal(seeMembers, "%s hasn't reported its status: %s", m.Name, m.Reason))
 		}
 	}

@@ -360,6 +360,9 @@ func collect(ctx context.Context, r *discover.Resolution, inspector *health.Insp
 		Via: r.UsedSource(), ClusterID: r.ClusterID, ListAt: time.Now(),
 		Evidence: cmp.Or(q.Collector, new(health.Collector)).Collect(ctx, inspector, r.List(), q.Depth),
 	}
+	if at := answer.Members.HiddenAlarms(); at != nil && q.Depth != health.DepthNear {
+		answer.Alarm, _ = inspector.ReadAlarm(ctx, *at, "") // without it, the verdict says that the alarms are unknown
+	}
 	answer.NotNear = r.List().NotNear
 	inspector.AddForeign(ctx, &answer.Evidence, r.ClusterID, r.Foreign)
 	return answer

@@ -92,7 +92,7 @@ func (r *Status) CheckWarnings() error {
 func (r *Members) warningFailure(advice []console.Advice) error {
 	var cause prose.Text
 	switch failing := r.Health.With(health.CallsFail); {
-	case len(r.Rows().Where(func(m *health.Row) bool { return m.NeedsUser })) > 0:
+	case len(r.Rows().Where(func(m *health.Row) bool { return m.NeedsUser && m.DBSize == health.DBSizeUnknown })) > 0:
 		return console.Permanent(checkFailure(errors.New("can't tell whether a database is nearly full: its size needs a login"), nil,
 			"use `etcdops members --check --fail-on-warning --user NAME`, or for a script export ETCDCTL_USER=NAME:PASSWORD"))
 	case len(failing) > 0: // it may have no advice

@@ -119,6 +119,9 @@ func (c *Collector) readCached(ctx context.Context, i *Inspector, rows Rows) {
 
 	for n, was := range last {
 		rows[n].Observation, rows[n].DBQuota = was.Observation, was.DBQuota
+		if rows[n].NeedsUser && was.NeedsUser { // the sizes are from the metrics
+			rows[n].DBSize, rows[n].DBInUse = was.DBSize, was.DBInUse
+		}
 	}
 }
 

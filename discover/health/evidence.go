@@ -40,8 +40,10 @@ type Evidence struct {
 	// Recovering is the name of this machine's member while "member recover" works on it, or "".
 	Recovering string `json:"recovering,omitempty"`
 
-	// Probe is nil unless the command is "members --check".
-	Probe *WriteProbe `json:"-"`
+	// Probe is nil unless the command is "members --check", or TimedOut is set.
+	Probe *WriteProbe `json:"write_probe,omitempty"`
+	// Alarm is nil unless auth hides the members' status, and a member has shown the alarms in another way.
+	Alarm *AlarmReading `json:"alarm_reading,omitempty"`
 
 	// The command adds these fields, which are about this machine.
 	Managed         bool            `json:"-"` // another program adds the members, such as kubeadm
@@ -59,6 +61,8 @@ type Evidence struct {
 	// RefusedAsFull is when a member last refused a client's write because the database is full. It is
 	// nil if a write that needs space has succeeded since then, or a member has shown that there is no alarm.
 	RefusedAsFull *time.Time `json:"refused_as_full,omitempty"`
+	// TimedOut is when a client's write last timed out. It is nil if a write or a WriteProbe has succeeded since then.
+	TimedOut *time.Time `json:"write_timed_out,omitempty"`
 	// These fields say who has answered instead of the members, if the last search for the members has failed.
 	WrongCluster *member.WrongClusterError `json:"wrong_cluster,omitempty"`
 	OnlyRemoved  *member.OnlyRemovedError  `json:"only_removed,omitempty"`
@@ -121,7 +125,7 @@ const (
 	RoleLearner = "learner"
 )
 
-// DBSizeUnknown is the DBSize of a member whose status is unknown.
+// DBSizeUnknown is the DBSize of a member that has shown it neither in its status nor in its metrics.
 const DBSizeUnknown = -1
 
 // Row is the evidence about one member.

@@ -13,7 +13,7 @@ const (
 	// maxBehind is how many entries a member may lack. With more, etcd refuses new writes at that member
 	// (maxGapBetweenApplyAndCommitIndex in server/etcdserver/v3_server.go).
 	maxBehind = 5000
-	// refusalCounts is how long a client's refused write proves that the database is full.
+	// refusalCounts is how long a client's refused write proves that the database is full, or its timeout leaves a doubt.
 	refusalCounts = time.Minute
 )
 
@@ -25,7 +25,7 @@ func Judge(e Evidence) *Verdict {
 	v.findHalves()
 	v.count()
 	v.findAlarms()
-	if e.Probe != nil && e.Probe.Failure != "" {
+	if e.Probe != nil && e.Probe.Failure != "" && v.HasQuorum() {
 		v.add(WritesFail, v.PossibleLeaders()...)
 	}
 	v.findMemberProblems()
@@ -217,14 +217,17 @@ func (v *Verdict) count() {
 	}
 }
 
-// findAlarms adds the cluster's alarms. If auth hides them, the proxy may have seen a write fail.
+// findAlarms adds the cluster's alarms. If auth hides them, /health may have shown one, or the proxy may have seen a write fail.
 func (v *Verdict) findAlarms() {
-	if named, isActive := v.Members.alarm(remote.AlarmCorrupt); isActive {
+	e := &v.evidence
+	hidden := cmp.Or(e.Alarm, new(AlarmReading)).Kind
+	if named, isActive := v.Members.alarm(remote.AlarmCorrupt); isActive || hidden == remote.AlarmCorrupt {
 		v.add(Corrupt, named...)
 	}
-	named, isActive := v.Members.alarm(remote.AlarmNoSpace)
-	areHidden := v.Healthy > 0 && !slices.ContainsFunc(v.Members, func(m Row) bool { return m.DBSize != DBSizeUnknown })
-	if at := v.evidence.RefusedAsFull; isActive || (areHidden && at != nil && v.evidence.At.Sub(*at) < refusalCounts) {
+
+	areHidden := v.Healthy > 0 && len(v.Members.Where((*Row).HasStatus)) == 0
+	wasRefused := areHidden && e.RefusedAsFull != nil && e.At.Sub(*e.RefusedAsFull) < refusalCounts
+	if named, isActive := v.Members.alarm(remote.AlarmNoSpace); isActive || wasRefused || hidden == remote.AlarmNoSpace {
 		v.add(Full, named...)
 	}
 }

@@ -228,7 +228,10 @@ func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
 	for n := range l.rows {
 		row := &l.rows[n]
 		if row.DBQuota == 0 { // the status only has it since etcd 3.6.6
-			row.DBQuota = l.latest(row.ID).Quota()
+			row.DBQuota = l.latest(row.knownID()).Quota()
+		}
+		if size, inUse := l.latest(row.knownID()).DBSize(); row.NeedsUser && size > 0 {
+			row.DBSize, row.DBInUse = size, inUse
 		}
 		row.CompactRevision = l.latest(row.ID).CompactRevision()
 		row.NotVoting = row.Role == RoleVoter && l.latest(row.ID).IsLearner() && !leads(row)

@@ -46,6 +46,9 @@ const noName = "unstarted"
 // which a cluster was founded have their names before they start.
 func (r *Row) IsOnlyAdded() bool { return r.Status == member.Unstarted && r.Name == noName }
 
+// HasStatus reports whether the member has shown its status, which has the alarms and the position in the log.
+func (r *Row) HasStatus() bool { return r.DBSize != DBSizeUnknown && !r.NeedsUser }
+
 // noLeader begins the reason of a member that knows no leader.
 const noLeader = "it has no leader"
 

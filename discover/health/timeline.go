@@ -37,7 +37,10 @@ func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterHistory
 	hasAlarm := Judge(Evidence{Members: rows}).HasAlarm()
 	hasQuorum := len(rows.Voters().Serving()) > 0
 
-	t.recordAlarms(rows, hasAlarm, began, seen.Space)
+	t.recordAlarms(rows, hasAlarm, began, seen.Space.Merge(e.Alarm.history()))
+	if e.Alarm != nil && !t.alarms.IsBad() { // a later write or status has shown that the alarm is over
+		e.Alarm.Kind = ""
+	}
 	t.markMembers(rows, began, seen.Members)
 	t.quorum = afterPoll(t.quorum, hasQuorum, began, seen.Quorum)
 
@@ -45,7 +48,7 @@ func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterHistory
 	if seen.Space.LastBad.After(t.alarms.Good) {
 		e.RefusedAsFull = &seen.Space.LastBad
 	}
-	hasHiddenAlarm := hasQuorum && e.RefusedAsFull != nil
+	hasHiddenAlarm := hasQuorum && (e.RefusedAsFull != nil || e.Alarm.history().IsBad())
 
 	// If there is both an alarm and no quorum, the alarm came first, because raising one needs a quorum.
 	switch {
@@ -58,7 +61,7 @@ func (t *Timeline) Mark(e *Evidence, began time.Time, seen member.ClusterHistory
 
 // recordAlarms updates the history of the alarms.
 func (t *Timeline) recordAlarms(rows Rows, hasAlarm bool, began time.Time, seen member.History) {
-	hasStatus := func(m Row) bool { return m.Status == member.Healthy && m.DBSize != DBSizeUnknown }
+	hasStatus := func(m Row) bool { return m.Status == member.Healthy && m.HasStatus() }
 	if !hasAlarm && !slices.ContainsFunc(rows, hasStatus) { // the poll says nothing about alarms, as with auth
 		t.alarms = extend(t.alarms, seen)
 		return

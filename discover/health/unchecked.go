@@ -31,6 +31,7 @@ const (
 	PeerPortClosed Gap = "peer_certificates" // this machine can't reach these members' peer URLs
 	PeerTrust      Gap = "peer_trust"        // the members may have settings with which they accept these members' unusual certificates
 	NoUser         Gap = "alarms"            // with auth, a member only shows its alarms and its log to a user
+	NoLog          Gap = "revisions"         // the same, if /health has shown the alarms
 	NotProbed      Gap = "writes"            // a WriteProbe was wanted for these members' versions, but wasn't possible
 	FormerURLs     Gap = "former_members"    // see Evidence.NotNear
 	NoMembers      Gap = "members"           // see Limit
@@ -80,7 +81,11 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 	if probe := v.evidence.Probe; probe != nil && !probe.Done {
 		add(NotProbed, members.Where((*Row).mayHideFailingWrites))
 	}
-	add(NoUser, members.Where(func(m *Row) bool { return m.NeedsUser }))
+	hidden := NoUser
+	if v.evidence.Alarm != nil {
+		hidden = NoLog
+	}
+	add(hidden, members.Where(func(m *Row) bool { return m.NeedsUser }))
 	return gaps
 }
 
@@ -145,6 +150,8 @@ func (v *Verdict) describeGap(code Gap, members Rows) string {
 		return "whether the others accept the peer " + english.PluralWord(len(members), "certificate", "") + " of " + names + ", because the issuer or the key usage is unusual"
 	case NoUser:
 		return "alarms and differing data, because auth is enabled and there is no --user"
+	case NoLog:
+		return "differing data, because auth is enabled and there is no --user"
 	case FormerURLs:
 		return "whether another half runs at " + english.WordSeries(v.evidence.NotNear, "or") + ", for which only --check waits"
 	case NotProbed:

@@ -56,6 +56,8 @@ func (v *Verdict) sentences(works string) string {
 		return v.describeUnresolved()
 	case !v.Writes():
 		return v.Tally.String()
+	case v.doubtsWrites():
+		text = join(v.Differs, v.Tally.String()+" Reads work, but this proxy's last writes have timed out. Not checked: a write.")
 	case v.Differs != "":
 		text = v.Differs + " " + works + "."
 	default:
@@ -181,9 +183,9 @@ func (v *Verdict) routineGaps() []Gap {
 	case v.Survives > 0, isPassedCheck: // both are claims
 		return []Gap{NoUser}
 	case v.maySurviveLoss(): // NotAsked explains why there is no claim
-		return []Gap{NoUser, NotListened}
+		return []Gap{NoUser, NoLog, NotListened}
 	}
-	return []Gap{NoUser, NotListened, NotAsked}
+	return []Gap{NoUser, NoLog, NotListened, NotAsked}
 }
 
 func describeLearners(ailing Rows) string {
@@ -202,7 +204,7 @@ func (v *Verdict) explain() {
 
 	if v.Has(Split) {
 		v.Split = fmt.Sprintf("Split into %d clusters with the same ID: %s. Each has its own data.", len(v.Halves), v.HalfNames())
-		if open := v.Members.Voters().Serving().Without(slices.Concat(v.Halves...)...); len(open) > 0 && v.hasGap(NoUser) {
+		if open := v.Members.Voters().Serving().Without(slices.Concat(v.Halves...)...); len(open) > 0 && (v.hasGap(NoUser) || v.hasGap(NoLog)) {
 			v.Split += " Without a login, the half of " + open.Names("and") + " is unknown."
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestToProbe(t *testing.T) {
@@ -32,6 +33,32 @@ func TestToProbe(t *testing.T) {
 		}
 		if got := Judge(e).ToProbe(); (got != nil) != test.want || (got != nil && got.Name != "m1") {
 			t.Errorf("%+v: got %+v", test, got)
+		}
+	}
+}
+
+// After a proxy's writes have timed out, only a probe lets the verdict say that writes work.
+func TestVerdictAfterTimeouts(t *testing.T) {
+	for _, test := range []struct {
+		description, version string
+		age                  time.Duration
+		probe                *WriteProbe
+		isProbed, doubts     bool
+	}{
+		{"3", "3.7.5", time.Second, nil, true, true},
+		{"3", "3.7.5", time.Second, &WriteProbe{Done: true}, true, false},
+		{"3; all no-status; all no-metrics; all no-peer-link", "3.5.35", time.Second, nil, true, true},
+		{"3", "3.5.4", time.Second, nil, false, true},
+		{"3", "3.5.4", time.Hour, nil, false, false},
+	} {
+		e := evidenceOf(t, test.description)
+		e.TimedOut, e.Probe = new(e.At.Add(-test.age)), test.probe
+		for n := range e.Members {
+			e.Members[n].Version = test.version
+		}
+		v := Judge(e)
+		if (v.ToProbe() != nil) != test.isProbed || !v.Writes() || strings.Contains(v.String(), "timed out") != test.doubts {
+			t.Errorf("%+v: %s", test, v)
 		}
 	}
 }

@@ -18,6 +18,7 @@ type ClusterHistory struct {
 	Members map[MemberID]History // whether each voter can serve
 	Quorum  History              // whether any member can serve
 	Space   History              // whether the database has space
+	Writes  History              // whether writes end in time
 }
 
 // IsBad reports whether the state was bad when it was last seen.

@@ -82,6 +82,11 @@ func (m Metrics) IsLearner() bool { return m["etcd_server_is_learner"] > 0 }
 // Quota returns the member's space quota in bytes. It is negative without a limit, and 0 if it is unknown.
 func (m Metrics) Quota() int64 { return int64(m["etcd_server_quota_backend_bytes"]) }
 
+// DBSize returns the bytes of the member's database file, and how many of them are in use. Both are 0 if they are unknown.
+func (m Metrics) DBSize() (size, inUse int64) {
+	return int64(m["etcd_mvcc_db_total_size_in_bytes"]), int64(m["etcd_mvcc_db_total_size_in_use_in_bytes"])
+}
+
 // CompactRevision returns the revision before which the history is deleted. It is negative if the history has never been
 // compacted, and 0 if that is unknown.
 func (m Metrics) CompactRevision() int64 { return int64(m["etcd_debugging_mvcc_compact_revision"]) }

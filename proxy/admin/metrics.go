@@ -39,6 +39,7 @@ func (c collector) Collect(to chan<- prometheus.Metric) {
 	if !status.NoProxy && status.Health.Answering > 0 {
 		gauge.add("has_quorum", "0 if members answer, but each was found unable to serve writes, else 1.", oneIf(status.Health.Healthy > 0))
 	}
+	gauge.add("writes_fail", "1 if there is a quorum, but the cluster has an alarm or a test write has failed, else 0.", oneIf(c.WritesFail(&status, &stats)))
 	counter.add("dropped_log_lines_total", "Log lines that were dropped because the log wasn't read fast enough.", float64(stats.DroppedLogLines))
 
 	for _, r := range stats.Requests {
@@ -175,6 +176,8 @@ type Reporter interface {
 	Status() Status
 	Stats() Stats
 	Health(context.Context, HealthQuery) Health
+	// WritesFail reports whether writes fail although there is a quorum.
+	WritesFail(*Status, *Stats) bool
 }
 
 // NewHandler returns the handler of /livez, /readyz, /health and /metrics.

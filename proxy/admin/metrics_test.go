@@ -30,6 +30,8 @@ func (everything) Status() Status {
 
 func (everything) Health(context.Context, HealthQuery) Health { return Healthy }
 
+func (everything) WritesFail(*Status, *Stats) bool { return true }
+
 func (everything) Stats() Stats {
 	count := []Count{{}}
 	return Stats{

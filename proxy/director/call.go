@@ -159,7 +159,7 @@ func (c *Call) Abandon(e *Endpoint, latency time.Duration) {
 		return
 	}
 	if !c.AwaitsEvent() {
-		c.options.Outcomes.Add(stats.TimedOut, c.Began)
+		c.count(stats.TimedOut)
 	}
 	if e == nil {
 		return
@@ -218,7 +218,7 @@ func (c *Call) reportAnswer(r *Result) {
 	if c.IsProbe {
 		return
 	}
-	c.options.Outcomes.Add(r.Outcome, c.Began)
+	c.count(r.Outcome)
 	if c.Call.IsLogin() { // the client's other calls may have been refused meanwhile
 		c.Session.noteLogin()
 	}
@@ -235,6 +235,14 @@ func (c *Call) reportAnswer(r *Result) {
 		c.reportFailure(e, member.Errors)
 	case r.Outcome == stats.TimedOut:
 		c.reportFailure(e, member.NoAnswer)
+	}
+}
+
+// count adds the call's outcome to the counters. A login goes through the log like a write, and with auth it comes first.
+func (c *Call) count(outcome stats.Outcome) {
+	c.options.Outcomes.Add(outcome, c.Began)
+	if outcome == stats.TimedOut && (c.needsLeader() || c.Call.IsLogin()) {
+		c.options.Outcomes.WriteTimeouts.Bad(c.Began)
 	}
 }
 

@@ -106,7 +106,7 @@ func (d *Director) Route() *member.Route {
 	return v.Route(time.Now(), func(s *state.Status) int64 { return v.endpoint(s).sessions.Load() })
 }
 
-// Evidence returns what the director has seen, which doesn't include Space.
+// Evidence returns what the director has seen, which includes neither Space nor Writes.
 func (d *Director) Evidence() member.ClusterHistory {
 	all := member.ClusterHistory{Members: map[member.MemberID]member.History{}, Quorum: d.quorum.Evidence()}
 	for _, e := range d.Endpoints() {

@@ -38,6 +38,7 @@ type Outcomes struct {
 	CommonName       atomic.Int64              // the Errors with that outcome
 	Last             atomic.Pointer[time.Time] // the time of the latest failure, including lost requests
 	Space            History                   // whether the database has space
+	WriteTimeouts    History                   // it is only ever bad; Space has the successful writes
 }
 
 // Add records the outcome of a request that began at the given time.

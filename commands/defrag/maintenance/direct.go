@@ -217,7 +217,14 @@ func (s *session) probeWrites(ctx context.Context) (Answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	_, err := s.client.AlarmList(ctx)
-	if remote.IsDenied(err) {
+	switch {
+	case !remote.IsDenied(err):
+	case s.User.Name == "":
+		// etcd only checks the permission for a deletion when it applies the entry. This range can't contain a key.
+		if _, err = s.client.Delete(ctx, "b", clientv3.WithRange("a")); remote.IsDenied(err) {
+			err = nil
+		}
+	default:
 		var asUser context.Context
 		if asUser, err = remote.LogIn(ctx, s.client, s.User); err == nil {
 			_, err = s.client.AlarmList(asUser)
