@@ -82,9 +82,13 @@ func (p Past) MarkOf(id MemberID) Mark {
 	return Mark{}
 }
 
-// With returns the Past after an answer. The member's mark never falls, but takes IsFork from the answer.
+// With returns the Past after an answer. The member's mark never falls, but takes IsFork from the answer. A fork's
+// own writes don't raise it, or the member would seem to have gone back when it returns with its data.
 func (p Past) With(now Mark) Past {
 	own := p.MarkOf(now.Member)
+	if now.IsFork && own.Member != 0 {
+		now.Term, now.Revision = own.Term, own.Revision
+	}
 	now.Term, now.Revision = max(now.Term, own.Term), max(now.Revision, own.Revision)
 	p.Marks = append(slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return m == own }), now)
 	slices.SortFunc(p.Marks, func(a, b Mark) int { return cmp.Compare(a.Member, b.Member) })
