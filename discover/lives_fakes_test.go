@@ -55,6 +55,8 @@ type fakeEtcd struct {
 	isReady   bool // it has had a quorum since its start; until then, only its peer port answers
 	hasQuorum bool
 	hasAuth   bool
+	term      uint64
+	revision  int64
 }
 
 func peerURLOf(machine int) string   { return fmt.Sprintf("http://m%d:2380", machine) }
@@ -196,7 +198,11 @@ func (p *fakePort) Accept() (net.Conn, error) {
 
 func (p *fakePort) state() (fakeEtcd, *pb.ResponseHeader) {
 	e := p.site.etcd(machineAt(p.address))
-	return e, &pb.ResponseHeader{ClusterId: uint64(e.clusterID), MemberId: uint64(e.id)}
+	return e, e.header()
+}
+
+func (e fakeEtcd) header() *pb.ResponseHeader {
+	return &pb.ResponseHeader{ClusterId: uint64(e.clusterID), MemberId: uint64(e.id), RaftTerm: e.term, Revision: e.revision}
 }
 
 // refusal returns etcd's error for a call that needs a voter and a user, or nil.

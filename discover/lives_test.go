@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/life"
@@ -37,6 +39,7 @@ func TestLives(t *testing.T) {
 			l.trace.note(step)
 			l.play(step)
 			l.await(step, step.Duties[0])
+			l.checkReports(step.Duties[0])
 		}
 	})
 }
@@ -70,6 +73,14 @@ type fakeLife struct {
 	logs    [life.Machines + 1][][]member.Member // those that each machine has
 	config  Config
 	proxy   *Follower // nil while it is off
+
+	term     uint64 // the living cluster's
+	revision int64
+	lost     fakeEtcd    // the founder as it was before it started without its data
+	kept     clusterFile // the proxy's file at that time
+
+	conns       [life.Machines + 1]*grpc.ClientConn // for the proxy's pings
+	hasAccepted bool                                // accept-cluster was run after the last restore
 }
 
 func (l *fakeLife) configure(p life.Proxy) {
@@ -113,6 +124,7 @@ func (l *fakeLife) play(step life.Step) {
 			l.change(turnOff, machine)
 		}
 		l.history = [][]member.Member{unstarted(list, 0), list}
+		l.restoreSnapshot(step)
 	case life.Join:
 		l.history = append(l.history, unstarted(list, len(list)-1))
 		l.logs[step.On[0]] = slices.Clone(l.history)
@@ -133,11 +145,28 @@ func (l *fakeLife) play(step life.Step) {
 		l.history = append(l.history, list)
 		l.logs[step.On[0]] = slices.Clone(l.history)
 		l.replay(step.On...)
-	case life.Start, life.Boot: // the worst case is a retired machine that nobody tells to exit
+		survivor := l.etcd(step.On[0]) // it may lack the last writes
+		l.term, l.revision = survivor.term+1, survivor.revision
+	case life.Start:
+		l.replay(step.On...)
+		l.term++
+	case life.Boot: // the worst case is a retired machine that nobody tells to exit
 		l.replay(step.On...)
 	case life.Return:
 		l.replay(step.On...)
-		l.change(func(e *fakeEtcd) { e.isReady, e.hasQuorum = true, true }, step.On...)
+		l.serveApart(step.On...)
+	case life.Work:
+		l.revision += manyWrites
+	case life.StartWiped:
+		l.startWiped(step.On[0])
+	case life.UseWiped:
+		l.useWiped(step.On[0], fewWrites)
+	case life.FillWiped:
+		l.useWiped(step.On[0], l.lost.revision+manyWrites)
+	case life.AuthWiped:
+		l.change(enableAuth, step.On...)
+	case life.Remount:
+		l.change(func(e *fakeEtcd) { *e = l.lost }, step.On...)
 	case life.SetAuth:
 	}
 	l.replicate(step.Cluster)
@@ -170,9 +199,15 @@ func (l *fakeLife) replay(machines ...int) {
 	}
 }
 
-// replicate lets the running members catch up, if they have a quorum.
+// replicate lets clients write, and the running members catch up, if they have a quorum. A member may lack the last writes.
 func (l *fakeLife) replicate(c life.Cluster) {
+	if c.Serving() != nil {
+		l.revision += fewWrites
+	}
 	for _, m := range c.Members {
+		if m.Machine == c.Wiped {
+			continue
+		}
 		if !m.IsRunning || c.Serving() == nil {
 			l.change(func(e *fakeEtcd) { e.hasQuorum = false }, m.Machine)
 			continue
@@ -180,6 +215,7 @@ func (l *fakeLife) replicate(c life.Cluster) {
 		l.logs[m.Machine] = slices.Clone(l.history)
 		l.change(func(e *fakeEtcd) {
 			*e = fakeEtcd{id: member.MemberID(m.ID), clusterID: clusterIDOf(c), list: entriesOf(c), isOn: true, isReady: true, hasQuorum: true, hasAuth: c.HasAuth}
+			e.term, e.revision = l.term, l.revision-l.random.Int64N(fewWrites)
 		}, m.Machine)
 	}
 }
@@ -197,6 +233,14 @@ func (l *fakeLife) await(step life.Step, duty life.Duty) {
 	if l.proxy == nil {
 		return
 	}
+	if duty.RefusesWiped {
+		l.checkRefusal(step.Wiped)
+		return
+	}
+	if l.oneIn(2) { // a ping may come before the first refresh
+		l.ping()
+	}
+
 	var err error
 	for range maxRefreshes {
 		err = l.refresh()
@@ -206,8 +250,8 @@ func (l *fakeLife) await(step life.Step, duty life.Duty) {
 		if !duty.Serves {
 			return
 		}
-		saved, _ := readClusterFile(clusterFilePath(l.config.DataDir))
-		if duty.MayNeedAccept && (saved.ClusterID != clusterIDOf(step.Cluster) || len(saved.Removed.In(entriesOf(step.Cluster))) > 0) {
+		if l.needsAccept(step, duty) {
+			l.hasAccepted = true
 			err = l.trace.accept(l.t.Context(), l.proxy, clusterIDOf(step.Cluster))
 			l.t.Log("  accept-cluster:", err)
 		}
@@ -218,6 +262,22 @@ func (l *fakeLife) await(step life.Step, duty life.Duty) {
 	l.t.Fatal(err)
 }
 
+// needsAccept reports whether the proxy excludes the living cluster in a way that its duty allows.
+func (l *fakeLife) needsAccept(step life.Step, duty life.Duty) bool {
+	if !duty.MayNeedAccept {
+		return false
+	}
+	saved := l.file()
+	isExcluded := saved.ClusterID != clusterIDOf(step.Cluster) || len(saved.Removed.In(entriesOf(step.Cluster))) > 0
+	return isExcluded || (duty.MayLookWiped && slices.ContainsFunc(saved.Marks, isFork))
+}
+
+// file returns the proxy's cluster file, or the zero value.
+func (l *fakeLife) file() clusterFile {
+	saved, _ := readClusterFile(clusterFilePath(l.config.DataDir))
+	return saved
+}
+
 // check returns why the proxy doesn't do the duty to serve, or nil.
 func (l *fakeLife) check(step life.Step, duty life.Duty) error {
 	truth := entriesOf(step.Cluster)
@@ -225,9 +285,12 @@ func (l *fakeLife) check(step life.Step, duty life.Duty) error {
 	if duty.MayBeHidden && errors.Is(err, remote.ErrNeedsUser) {
 		list, err = l.trace.lastFor(l.t.Context(), l.proxy, rootUser)
 	}
+	used, refused := l.ping()
 	switch {
-	case !l.sendsTo(step.Serving()):
+	case !overlap(used, step.Serving()):
 		return errors.New("the proxy uses no living member")
+	case overlap(refused, step.Serving()):
+		return fmt.Errorf("the proxy refuses the living members %v", refused)
 	case len(list.Removed.In(truth)) > 0:
 		return errors.New("the proxy bans a living member")
 	case err != nil:
@@ -237,14 +300,15 @@ func (l *fakeLife) check(step life.Step, duty life.Duty) error {
 	case slices.ContainsFunc(duty.Bans, func(machine int) bool { return !list.Removed.Has(l.etcd(machine).id) }):
 		return fmt.Errorf("the proxy doesn't ban all of %v", duty.Bans)
 	}
-	return nil
+	return l.checkMarks(step, duty)
 }
 
 // sendsTo reports whether the director would use one of the machines, if no other one served.
 func (l *fakeLife) sendsTo(machines []int) bool {
-	list := l.proxy.Last()
-	return slices.ContainsFunc(member.ClientURLsOf(slices.Concat(member.Voters(list.Members), list.Fallbacks)), func(url string) bool {
-		e := l.etcd(machineAt(url))
-		return slices.Contains(machines, machineAt(url)) && e.clusterID == list.ClusterID && !list.Removed.Has(e.id) && !list.IsInOtherHalf(url)
-	})
+	used, _ := l.ping()
+	return overlap(used, machines)
+}
+
+func overlap(some, others []int) bool {
+	return slices.ContainsFunc(some, func(machine int) bool { return slices.Contains(others, machine) })
 }

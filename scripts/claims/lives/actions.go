@@ -46,6 +46,18 @@ func (p *player) act(ctx context.Context, before life.Cluster, step life.Step) e
 		return p.voterOf(before).insist(ctx, send(pb.Auth_AuthDisable_FullMethodName, &pb.AuthDisableRequest{}))
 	case life.Restore:
 		return p.restore(ctx, before, step)
+	case life.Work:
+		return p.voterOf(step.Cluster).insist(ctx, fill)
+	case life.StartWiped:
+		return p.startWiped(ctx, p.nodes[step.On[0]])
+	case life.UseWiped:
+		return p.nodes[step.On[0]].restartAndWrite(ctx, put("wiped"))
+	case life.FillWiped: // that is enough to pass the revision of a young cluster
+		return p.nodes[step.On[0]].restartAndWrite(ctx, fill, fill, fill, fill)
+	case life.AuthWiped:
+		return p.nodes[step.On[0]].addRootAndEnableAuth(ctx)
+	case life.Remount:
+		return p.nodes[step.On[0]].remount()
 	case life.ProxyOn:
 		return p.proxies[step.On[0]].start(ctx)
 	case life.ProxyOff:
@@ -55,17 +67,36 @@ func (p *player) act(ctx context.Context, before life.Cluster, step life.Step) e
 	return errors.New("unknown action")
 }
 
-// found starts the first cluster, and creates the user that auth requires.
+// found starts the first cluster, and creates the user that auth requires. It saves the snapshots for restores with
+// the first token.
 func (p *player) found(ctx context.Context, step life.Step) error {
 	if err := startAll(ctx, p.configureFounders(step)); err != nil {
 		return err
 	}
+	voter := p.voterOf(step.Cluster)
+	if err := voter.addRootAndEnableAuth(ctx); err != nil {
+		return err
+	}
+	return voter.insistOnEach(ctx,
+		saveSnapshot(p.firstSnapshot(true)),
+		send(pb.Auth_AuthDisable_FullMethodName, &pb.AuthDisableRequest{}),
+		saveSnapshot(p.firstSnapshot(false)),
+	)
+}
+
+// firstSnapshot returns the path of a snapshot from before the first write.
+func (p *player) firstSnapshot(hasAuth bool) string {
+	return filepath.Join(p.dir, fmt.Sprintf("first-auth-%t.db", hasAuth))
+}
+
+func (n *node) addRootAndEnableAuth(ctx context.Context) error {
 	for _, r := range []request{
 		send(pb.Auth_RoleAdd_FullMethodName, &pb.AuthRoleAddRequest{Name: root}),
 		send(pb.Auth_UserAdd_FullMethodName, &pb.AuthUserAddRequest{Name: root, Password: password}),
 		send(pb.Auth_UserGrantRole_FullMethodName, &pb.AuthUserGrantRoleRequest{User: root, Role: root}),
+		send(pb.Auth_AuthEnable_FullMethodName, &pb.AuthEnableRequest{}),
 	} {
-		if err := p.voterOf(step.Cluster).insist(ctx, r, rpctypes.ErrRoleAlreadyExist, rpctypes.ErrUserAlreadyExist); err != nil {
+		if err := n.insist(ctx, r, rpctypes.ErrRoleAlreadyExist, rpctypes.ErrUserAlreadyExist); err != nil {
 			return err
 		}
 	}
@@ -122,12 +153,20 @@ func (p *player) recover(ctx context.Context, n *node) error {
 	return n.start(ctx)
 }
 
-// restore follows docs/restore.md.
+// restore follows docs/restore.md. With the first token, it takes an old snapshot instead, and doesn't raise its revision.
 func (p *player) restore(ctx context.Context, before life.Cluster, step life.Step) error {
-	snapshot := filepath.Join(p.dir, "backup.db")
-	if err := p.voterOf(before).insist(ctx, saveSnapshot(snapshot)); err != nil {
-		return err
+	restore := []string{"etcdutl", "snapshot", "restore", p.firstSnapshot(step.HasAuth)}
+	if step.Token != 0 {
+		snapshot := filepath.Join(p.dir, "backup.db")
+		if err := p.voterOf(before).insist(ctx, saveSnapshot(snapshot)); err != nil {
+			return err
+		}
+		restore = []string{"etcdutl", "snapshot", "restore", snapshot, "--bump-revision=10000000000000", "--mark-compacted"}
 	}
+	for _, x := range p.proxies {
+		x.hasAccepted = false
+	}
+
 	for _, n := range p.nodes {
 		if err := n.wipe(); err != nil {
 			return err
@@ -135,8 +174,7 @@ func (p *player) restore(ctx context.Context, before life.Cluster, step life.Ste
 	}
 	founders := p.configureFounders(step)
 	for _, n := range founders {
-		restore := []string{"etcdutl", "snapshot", "restore", snapshot, "--bump-revision=10000000000000", "--mark-compacted"}
-		if _, err := n.run(ctx, append(restore, n.identity()...)...); err != nil {
+		if _, err := n.run(ctx, slices.Concat(restore, n.identity())...); err != nil {
 			return err
 		}
 	}

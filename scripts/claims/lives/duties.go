@@ -23,7 +23,8 @@ var errLostWrite = errors.New("an acknowledged write is lost")
 // truth is what the living cluster says of itself. It is empty without a quorum.
 type truth struct {
 	member.List
-	voter *node
+	voter   *node
+	serving []*node // all running voters
 }
 
 // check blocks until the cluster is in the planned state, and each proxy does its duty.
@@ -42,7 +43,7 @@ func (p *player) check(ctx context.Context, step life.Step) error {
 		duty := step.Duties[index]
 		p.result.duties = append(p.result.duties, duty)
 		all.Go(func() {
-			if err := errors.Join(p.checkDuty(ctx, x, duty, living), x.checkProcess()); err != nil {
+			if err := errors.Join(p.checkDuty(ctx, x, step, duty, living), checkReports(x, duty), x.checkProcess()); err != nil {
 				errs[index] = x.explain(err)
 			}
 		})
@@ -59,7 +60,7 @@ func (p *player) settle(ctx context.Context, step life.Step) (living truth, err 
 	if step.Serving() == nil {
 		return truth{}, nil
 	}
-	living.voter = p.voterOf(step.Cluster)
+	living.voter, living.serving = p.voterOf(step.Cluster), p.nodesAt(step.Serving())
 	err = until(ctx, waitTimeout, func() (err error) {
 		if living.List, err = living.voter.list(ctx); err != nil {
 			return err
@@ -81,21 +82,23 @@ func (p *player) settle(ctx context.Context, step life.Step) (living truth, err 
 	if err != nil {
 		return truth{}, err
 	}
-	return living, writeAtEach(ctx, p.nodesAt(step.Serving()))
+	return living, writeAtEach(ctx, living.serving)
 }
 
-func (p *player) checkDuty(ctx context.Context, x *proxy, duty life.Duty, living truth) error {
+func (p *player) checkDuty(ctx context.Context, x *proxy, step life.Step, duty life.Duty, living truth) error {
 	x.waitForRefresh(ctx) // also without a duty, because a wrong conclusion may only show in a later step
 	switch {
 	case len(duty.Avoids) > 0:
 		return checkAvoids(ctx, x, p.nodes[duty.Avoids[0]])
+	case duty.RefusesWiped:
+		return checkRefuses(ctx, x, p.nodes[step.Wiped])
 	case duty.Serves:
 		return until(ctx, waitTimeout, func() error { return p.checkServes(ctx, x, duty, living) })
 	}
 	return nil
 }
 
-// checkAvoids fails if a write through the proxy arrives at a voter of the old half.
+// checkAvoids fails if a write through the proxy arrives at a voter of an old half, or at a wiped founder.
 func checkAvoids(ctx context.Context, x *proxy, old *node) error {
 	key := rand.Text()
 	for range avoidRounds {
@@ -104,7 +107,7 @@ func checkAvoids(ctx context.Context, x *proxy, old *node) error {
 	}
 	hasArrived, err := old.has(ctx, key)
 	if hasArrived {
-		return fmt.Errorf("its write has arrived at %s, in the old half", old.name)
+		return fmt.Errorf("its write has arrived at %s, which runs apart from the living cluster", old.name)
 	}
 	return err
 }
@@ -115,10 +118,15 @@ func (p *player) checkServes(ctx context.Context, x *proxy, duty life.Duty, livi
 	if err != nil {
 		return err
 	}
-	if err := checkFollows(file, living); err != nil {
+	err = checkFollows(file, living)
+	if err == nil && duty.MayLookWiped {
+		err = checkNoFork(file, living.serving)
+	}
+	if err != nil {
 		if !duty.MayNeedAccept {
 			return err
 		}
+		x.hasAccepted = true
 		_, acceptErr := x.run(ctx, "proxy", "accept-cluster", living.ClusterID.String())
 		return errors.Join(err, acceptErr) // the next attempt sees the effect
 	}
@@ -128,6 +136,9 @@ func (p *player) checkServes(ctx context.Context, x *proxy, duty life.Duty, livi
 		}
 	}
 	if err := checkWrite(ctx, x, living.voter); err != nil {
+		return err
+	}
+	if err := p.checkMarks(ctx, x, file, duty, living); err != nil {
 		return err
 	}
 	listErr := compareMembers(file.Members, living.Members)

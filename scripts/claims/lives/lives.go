@@ -2,7 +2,8 @@
 
 // Package lives plays the plans of package life with real members and proxies, each on its own machine. Start with [Play].
 //
-// actions.go has what an operator does in a step, and duties.go what is checked after it.
+// actions.go has what an operator does in a step, and duties.go what is checked after it. marks.go has both for
+// members that have gone back.
 package lives
 
 import (

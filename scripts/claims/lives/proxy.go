@@ -27,6 +27,9 @@ var refreshCounter = regexp.MustCompile(`(?m)^etcdops_proxy_refreshes_total\S* (
 type proxy struct {
 	host
 	source string // the flag
+
+	kept        clusterFile // its file before the founder last started without its data
+	hasAccepted bool        // accept-cluster was run after the last restore
 }
 
 // clusterFile is what a proxy has saved.
@@ -34,6 +37,9 @@ type clusterFile struct {
 	ClusterID member.ClusterID `json:"cluster_id"`
 	Members   []member.Member  `json:"members"`
 	Removed   member.Removed   `json:"removed"`
+
+	Earlier [][]member.Member `json:"earlier"`
+	member.Past
 }
 
 // page is an answer of "proxy members".

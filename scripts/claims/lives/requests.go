@@ -48,6 +48,16 @@ func (h *host) insist(ctx context.Context, r request, done ...error) error {
 	return nil
 }
 
+// insistOnEach is like insist, for several requests in a row.
+func (h *host) insistOnEach(ctx context.Context, requests ...request) error {
+	for _, r := range requests {
+		if err := h.insist(ctx, r); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // call sends a request to the host's client port, on a new connection.
 func (h *host) call(ctx context.Context, timeout time.Duration, r request) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -64,8 +64,10 @@ func Totals(results []*Result) string {
 		fmt.Sprint("steps: ", steps),
 		fmt.Sprint("duties to serve: ", count(func(d life.Duty) bool { return d.Serves })),
 		fmt.Sprint("  with auth and --endpoints: ", count(func(d life.Duty) bool { return d.MayBeHidden })),
-		fmt.Sprint("  after a restore: ", count(func(d life.Duty) bool { return d.MayNeedAccept })),
+		fmt.Sprint("  after a restore or a wiped founder: ", count(func(d life.Duty) bool { return d.MayNeedAccept })),
 		fmt.Sprint("  with bans: ", count(func(d life.Duty) bool { return len(d.Bans) > 0 })),
+		fmt.Sprint("  with a rollback to report: ", count(func(d life.Duty) bool { return d.ReportsRollback })),
+		fmt.Sprint("duties to refuse a wiped founder: ", count(func(d life.Duty) bool { return d.RefusesWiped })),
 		fmt.Sprint("duties to avoid an old half: ", count(func(d life.Duty) bool { return len(d.Avoids) > 0 })),
 		fmt.Sprint("failed seeds: ", len(failed), failed),
 	}, "\n")

@@ -15,6 +15,7 @@ type planner struct {
 	random   *rand.Rand
 	count    int // of the steps that concern the cluster
 	founders []int
+	founder  Member   // the member whose flags name only itself, or the zero value
 	retired  []int    // machines with the data of a removed member
 	oldHalf  []Member // those voters that the last recovery has removed, and that still have their data
 	oldList  []Member // the voters before that recovery
@@ -27,6 +28,7 @@ var episodes = []func(*planner){
 	(*planner).grow, (*planner).shrink, (*planner).replace, (*planner).move, (*planner).move,
 	(*planner).restart, (*planner).missChange, (*planner).cutPower, (*planner).cutPower, (*planner).bootRetired,
 	(*planner).toggleAuth, (*planner).recover, (*planner).returnOldHalf, (*planner).restore,
+	(*planner).wipeFounder, (*planner).wipeFounder,
 }
 
 func (p *planner) grow() {
@@ -89,6 +91,41 @@ func (p *planner) cutPower() {
 	}
 }
 
+// wipeFounder lets the founder be the first to return from a power cut, but without its data.
+func (p *planner) wipeFounder() {
+	if !has(p.Members, p.founder) {
+		return
+	}
+	for len(p.Members) < minForkVoters {
+		p.grow()
+	}
+	p.step(Work)
+	p.power(Kill, allMachines()...)
+
+	machine := p.founder.Machine
+	p.Wiped = machine
+	p.step(StartWiped, machine)
+	use := pick(p, []Action{UseWiped, FillWiped})
+	for _, action := range pick(p, [][]Action{nil, {use}, {use}, {AuthWiped}, {use, AuthWiped}, {AuthWiped, use}}) {
+		p.step(action, machine)
+	}
+	p.Wiped = 0
+	p.step(Remount, machine)
+
+	// Either its data is back before the others start, or they serve without it first.
+	if p.oneIn(2) {
+		p.power(Start, machine)
+		p.power(Start, p.stopped()...)
+		return
+	}
+	p.power(Start, where(p.stopped(), func(other int) bool { return other != machine })...)
+	if p.oneIn(2) {
+		p.power(Start, machine)
+	} else {
+		p.remove(machine)
+	}
+}
+
 func (p *planner) bootRetired() {
 	if len(p.retired) > 0 {
 		p.step(Boot, pick(p, []int{p.retired[0], pick(p, p.retired)}))
@@ -130,8 +167,11 @@ func (p *planner) returnOldHalf() {
 }
 
 func (p *planner) restore() {
-	machines := p.founders
-	p.Token = pick(p, []int{0, p.count})
+	machines, token := p.founders, pick(p, []int{0, p.count})
+	if token == 0 && p.Token == 0 { // a proxy can only notice the loss of writes that it has seen
+		p.step(Work)
+	}
+	p.Token = token
 	if p.Token != 0 {
 		machines = MachinesOf(p.Members)
 	}
@@ -143,6 +183,10 @@ func (p *planner) found(action Action, machines []int) {
 	p.Members = nil
 	for _, machine := range machines {
 		p.Members = append(p.Members, Member{Machine: machine, ID: 10*p.Token + machine, IsRunning: true})
+	}
+	p.founder = Member{}
+	if len(machines) == 1 {
+		p.founder = p.Members[0]
 	}
 	p.step(action, machines...)
 }
@@ -182,7 +226,7 @@ func (p *planner) step(action Action, machines ...int) {
 	p.record(action, machines, action == Return)
 	for n, v := range p.views {
 		isTurnedOn := !v.isOn && (action == Found || p.oneIn(7))
-		isRestarted := v.isOn && p.oneIn(8)
+		isRestarted := v.isOn && (p.oneIn(8) || (p.Wiped != 0 && p.oneIn(4)))
 		if isRestarted || (v.isOn && p.oneIn(12)) {
 			v.isOn = false
 			p.record(ProxyOff, []int{n}, action == Return)

@@ -42,8 +42,19 @@ const (
 	SetAuth Action = "auth"    // auth is enabled or disabled, according to Cluster.HasAuth
 
 	// Restore deletes all machines' etcds and data, and restores a snapshot with Cluster.Token.
-	// With the first token, the machines are the founders, so all IDs are those of Found.
+	// With the first token, the machines are the founders, so all IDs are those of Found. The snapshot is then
+	// from before the first write, so the cluster goes back.
 	Restore Action = "restore"
+
+	// Work means that clients write many keys, for so long that each proxy pings the voters that it knows.
+	Work Action = "work"
+
+	// These are for the machine that has founded the cluster alone. All other machines are off.
+	StartWiped Action = "start-wiped" // it starts without its data, as a cluster of one with the old IDs
+	UseWiped   Action = "use-wiped"   // it restarts, and its own clients write a few keys
+	FillWiped  Action = "fill-wiped"  // the same with so many keys that it may pass its old term and revision
+	AuthWiped  Action = "auth-wiped"  // auth is enabled on it
+	Remount    Action = "remount"     // it stops, and has its old data for the next Start
 
 	ProxyOn  Action = "proxy-on" // Step.On has an index of Life.Proxies
 	ProxyOff Action = "proxy-off"
@@ -64,6 +75,7 @@ type Cluster struct {
 	Members []Member // the oldest is first
 	Token   int      // stands for --initial-cluster-token; 0 is the first
 	HasAuth bool
+	Wiped   int // the machine of a member that runs without its data, or 0; that member doesn't count as running
 }
 
 // Member is an entry in the member list.
