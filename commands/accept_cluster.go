@@ -85,6 +85,7 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 	page := console.Page{Verdict: verdict}
 	page.Note("", "This change only applies to "+proxy.Describe(ctx)+".")
 	if answer.Before != 0 && answer.Before != answer.ClusterID {
+		page.Note("", "Restart the programs that watch keys: unless a restore has raised the revision, they miss changes.")
 		page.Advise("To return to the previous cluster, which lacks the writes to this one, run this while one of its members answers:",
 			"etcdops proxy accept-cluster "+answer.Before.String()+proxy.Flag())
 	}

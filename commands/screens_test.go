@@ -173,6 +173,7 @@ var clusters = []screenCluster{
 	{withoutLog, newMembers(ledBy(1), ledBy(1), ledBy(1))},
 	{wiped, newMembers(fork, down, down)},
 	{"the others serve beside a wiped member", newMembers(healthy, healthy, fork)},
+	{"a wiped member has been stopped", newMembers(func(m *health.Row) { down(m); m.WasFork = true }, healthy, healthy)},
 	{wentBack, newMembers(healthy, healthy, healthy)},
 	{restored, newMembers(replaced, replaced, replaced)},
 	{"all members down", newMembers(down, down, down)},

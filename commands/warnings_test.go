@@ -64,12 +64,11 @@ func TestFailOnWarningForDatabase(t *testing.T) {
 	s.startMember()
 	s.compare(<-waited, typed{line: "status --wait"})
 
-	// Auth hides the size, so a check without a login can't pass.
+	// With auth, the size is in the member's metrics.
 	s.enableAuth()
 	s.check([]typed{
-		{line: "etcdops status --check"},
-		{line: "etcdops status --check --fail-on-warning --wait 1h", code: 1, stderr: []string{"--user NAME"}},
-		{line: "etcdops members --check --fail-on-warning", code: 1, stderr: []string{"--user NAME"}},
+		{line: "etcdops status --check --fail-on-warning"},
+		{line: "etcdops members --check --fail-on-warning"},
 		{line: "ETCDCTL_USER=root:secret etcdops members --check --fail-on-warning"},
 	})
 }

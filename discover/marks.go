@@ -52,6 +52,9 @@ func (f *Follower) CheckMark(ctx context.Context, conn *grpc.ClientConn, header 
 	return f.judgeSuspect(before, remote.MarkOf(answer.GetHeader()), list)
 }
 
+// IsFork implements remote.Marks.
+func (f *Follower) IsFork(id member.MemberID) bool { return f.past.Load().MarkOf(id).IsFork }
+
 // listAt returns the list of the member at a connection. The list is empty if auth hides it, and the peer port doesn't show it.
 func (f *Follower) listAt(ctx context.Context, conn *grpc.ClientConn, id member.MemberID) ([]member.Member, error) {
 	answer, err := pb.NewClusterClient(conn).MemberList(ctx, &pb.MemberListRequest{})

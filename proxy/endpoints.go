@@ -104,11 +104,6 @@ func (s *Server) unavailable(v *membership) error {
 		return nil
 	}
 
-	// The search asks all known members, and only fails like this while none of the others answers.
-	if wrong := wrongCluster(v.err); wrong != nil && wrong.Fork != "" {
-		return v.problem()
-	}
-
 	var foreign *member.WrongClusterError
 	endpoints := s.director.Endpoints()
 	for _, e := range endpoints {
@@ -130,6 +125,17 @@ func (s *Server) unavailable(v *membership) error {
 		cause = nil
 	}
 	return cmp.Or(v.problem(), error(&unavailableError{"no member has a usable client URL; to see why, run: `etcdops proxy members`", cause}))
+}
+
+// refusedFork returns the error of a fork if no other member is usable, or else nil. Unlike those of unavailable, it stops no
+// request, because the first one that reaches a real member ends the outage.
+func (s *Server) refusedFork() error {
+	for _, e := range s.director.Endpoints() {
+		if wrong := wrongCluster(e.Status().Reason); wrong != nil && wrong.Fork != "" && !s.director.Snapshot().AnyUsable {
+			return withAcceptHint(wrong)
+		}
+	}
+	return nil
 }
 
 // wrongCluster returns the *member.WrongClusterError in err, or nil.

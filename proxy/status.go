@@ -38,7 +38,7 @@ func (l *MemberList) Status() admin.Status {
 			st.Endpoints = append(st.Endpoints, e)
 		}
 	} else {
-		problem, st.Health = s.unavailable(v), s.director.Snapshot().Health
+		problem, st.Health = cmp.Or(s.unavailable(v), s.refusedFork()), s.director.Snapshot().Health
 		s.addEndpoints(&st, v)
 		st.Route, st.OpenURLs = s.director.Route(), s.Access.Open(s.Ports.URLs()...)
 		st.MissingAPIs = s.director.Snapshot().MissingAPIs()

@@ -28,7 +28,7 @@ func (a *adviser) absent(s plan.Step) words {
 		host, port = member.HostPort(s.Members[0].PeerURLs)
 	}
 
-	switch {
+	switch forks := s.Members.Where(func(m *health.Row) bool { return m.WasFork }); {
 	case s.Action == health.FreePort:
 		return a.freePort(s)
 	case s.Cause == health.Snapshot:
@@ -51,6 +51,12 @@ func (a *adviser) absent(s plan.Step) words {
 			plan.SoleEntrance(a.verdict), on, is, a.setting("advertise-client-urls")))
 	case s.Action == health.Reach && s.Cause == health.Unusable:
 		return say(prose.F("%s But this machine can't reach the client URL: check the address, etcd's %s and the firewall.", signOfLife(s.Members), a.setting("listen-client-urls")))
+	case s.Cause == health.Stopped && len(forks) > 0: // with an empty log, it would panic or hang
+		text := prose.F("%s has run without its data, so only start it once that is back. Otherwise, it must join again: see `etcdops help lost-data`", forks.Names("and"))
+		if others := s.Members.Without(forks...); len(others) > 0 {
+			text = prose.F("Start etcd on %s%s %s", machines(others), a.howToStart(), text)
+		}
+		return say(text)
 	case s.Cause == health.Stopped:
 		return say(prose.F("Start etcd on %s%s If etcd already runs there, check the firewall. To see why etcd has stopped, run there:", on, a.howToStart()), a.platform.Log)
 	case s.Cause == health.NoConnection:

@@ -19,7 +19,7 @@ func (a *adviser) beforeStop(m health.Row, stop health.Stop) (console.Step, bool
 		step.Text = "The cluster needs 3 voters first. " + step.Text
 		return step, true
 	case stop.Code == health.Forced:
-		return newStep(health.RemoveSetting, health.Rows{m}, "Remove that setting, and ask again. After an edit of a unit, run `systemctl daemon-reload`. An edit of a manifest restarts etcd, so first solve any other problem that is named above."), true
+		return newStep(health.RemoveSetting, health.Rows{m}, "Remove that setting, and ask again. After an edit of a unit, run `systemctl daemon-reload`. Before an edit of a manifest, which restarts etcd, solve any other problem."), true
 	case stop.Code != health.LinksUnknown:
 		return console.Step{}, false
 	case slices.ContainsFunc(a.all, func(m health.Row) bool { return m.NeedsUser }):

@@ -201,6 +201,7 @@ type Row struct {
 	OtherClusterServed   bool             `json:"other_cluster_served,omitempty"`   // its peer port shows that the other cluster has had a quorum
 	Stray                bool             `json:"stray,omitempty"`                  // its peer port shows that the other cluster has only one member
 	IsFork               bool             `json:"fork,omitempty"`                   // the other cluster is the member itself, without its data: see member.Past.IsFork
+	WasFork              bool             `json:"was_fork,omitempty"`               // it doesn't serve, and was a fork when it last answered
 	OtherMembers         []member.Member  `json:"-"`                                // the member list at that peer port; nil if a proxy was asked
 
 	serverName    string // the name that the certificate at AnsweredAt must have; "" = the host

@@ -98,6 +98,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 	row := i.askClientURLs(ctx, m, members)
 	if !row.Answers() {
 		row.addPeerAnswer(askPeer(), m.ClusterID)
+		row.WasFork = i.Marks != nil && i.Marks.IsFork(m.ID)
 	}
 	return row
 }

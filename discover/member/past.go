@@ -18,6 +18,8 @@ type Mark struct {
 	// IsFork means that the member has been refused: see Past.IsFork. Its own clients may raise its revision above the
 	// mark, and it would then look like a recovered member.
 	IsFork bool `json:"fork,omitempty"`
+
+	isRecent bool // the member has answered since the proxy has started, and since it last found a new fork
 }
 
 func (m Mark) isBehind(earlier Mark) bool {
@@ -66,9 +68,13 @@ func (p Past) IsFork(now Mark, list []Member) bool {
 		return p.MayFork(list) && p.IsSuspect(now)
 	}
 
+	// A fork that is back in the cluster, with its data or with a copy, has the term of the members that answer now.
+	hasRejoined := slices.ContainsFunc(p.Marks, func(m Mark) bool { return m.isRecent && m.Term == now.Term })
+	isApart := p.HasGoneBack(now) || (p.MarkOf(now.Member).IsFork && !hasRejoined)
+
 	// After a restore of all members, the others soon answer behind their marks, too.
 	otherForks := slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return !m.IsFork || m.Member == now.Member })
-	return p.HasGoneBack(now) && p.leavesQuorum(1+len(otherForks))
+	return isApart && p.leavesQuorum(1+len(otherForks))
 }
 
 // HasGoneBack reports whether a member is behind its own mark.
@@ -90,7 +96,15 @@ func (p Past) With(now Mark) Past {
 		now.Term, now.Revision = own.Term, own.Revision
 	}
 	now.Term, now.Revision = max(now.Term, own.Term), max(now.Revision, own.Revision)
-	p.Marks = append(slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return m == own }), now)
+	now.isRecent = !now.IsFork
+
+	p.Marks = slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return m == own })
+	if now.IsFork && !own.IsFork {
+		for n := range p.Marks {
+			p.Marks[n].isRecent = false
+		}
+	}
+	p.Marks = append(p.Marks, now)
 	slices.SortFunc(p.Marks, func(a, b Mark) int { return cmp.Compare(a.Member, b.Member) })
 	return p
 }
@@ -102,10 +116,12 @@ func (p Past) For(list List) Past {
 		p = Past{ClusterID: list.ClusterID}
 	}
 
-	p.Voters = len(Voters(list.Members))
-	for _, earlier := range list.Earlier {
-		p.Voters = max(p.Voters, len(Voters(earlier)))
+	// Unstarted voters count too, because a member that replays its log lists the later members like that.
+	p.Voters = 0
+	for _, members := range append(slices.Clone(list.Earlier), list.Members) {
+		p.Voters = max(p.Voters, len(slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.IsLearner })))
 	}
+
 	// A stand-in for a hidden list has no ID, and may be any member.
 	isComplete := len(list.Earlier) == 0 && !slices.ContainsFunc(list.Members, func(m Member) bool { return m.ID == 0 })
 	p.Marks = slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return isComplete && !HasID(list.Members, m.Member) })

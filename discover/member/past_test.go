@@ -61,8 +61,21 @@ func TestForksWithHiddenLists(t *testing.T) {
 		}
 		past = past.With(now)
 	}
+}
+
+// Its own clients may take a fork past its mark. Without a list, only the others' answers show that it is back among them.
+func TestHiddenForkStaysRefused(t *testing.T) {
+	ahead := Mark{Member: 1, Term: 3, Revision: 500, IsFork: true}
+	past := pastOfSize(3).With(Mark{Member: 1, Term: 2, Revision: EmptyRevision, IsFork: true}).With(ahead)
+	if !past.IsFork(ahead, nil) || past.MarkOf(1).Revision != 100 {
+		t.Errorf("alone: %+v", past)
+	}
+	past = past.With(Mark{Member: 2, Term: 4, Revision: 100})
+	if !past.IsFork(ahead, nil) {
+		t.Error("it is served beside a cluster in another term")
+	}
 	if past.IsFork(Mark{Member: 1, Term: 4, Revision: 100}, nil) {
-		t.Error("a member that the cluster has taken back is still a fork")
+		t.Error("it is still refused with its data, and in the cluster's term")
 	}
 }
 
@@ -74,6 +87,7 @@ func TestPastFollowsTheList(t *testing.T) {
 	}{
 		"shrunk":          {List{ClusterID: 1, Members: listOfSize(1)}, 1, 1},
 		"maybe outdated":  {List{ClusterID: 1, Members: listOfSize(1), Earlier: [][]Member{listOfSize(3)}}, 3, 3},
+		"being replayed":  {List{ClusterID: 1, Members: append(listOfSize(2), Member{ID: 3})}, 3, 3},
 		"hidden":          {List{ClusterID: 1, Members: []Member{{Name: "m1:2379"}, {Name: "m2:2379"}}}, 2, 3},
 		"another cluster": {List{ClusterID: 2, Members: listOfSize(3)}, 3, 0},
 	} {

@@ -89,6 +89,8 @@ type Marks interface {
 	// CheckMark records the mark in a header that has just arrived on a connection. It returns a
 	// *member.WrongClusterError if the member is a fork, and another error if it can't find that out.
 	CheckMark(ctx context.Context, conn *grpc.ClientConn, header *pb.ResponseHeader) error
+	// IsFork reports whether a member was a fork when it last answered.
+	IsFork(id member.MemberID) bool
 }
 
 // MarkOf returns the mark in a header, which may be nil.
@@ -125,9 +127,9 @@ func IsDenied(err error) bool {
 	return errors.Is(err, ErrNeedsUser) || errors.Is(err, rpctypes.ErrPermissionDenied)
 }
 
-// IsAboutLogin reports whether gRPC's error has the code of a missing user, an invalid token or a missing permission.
+// IsAboutLogin is like IsDenied, but also for an invalid token, and for the errors of a plain gRPC connection.
 func IsAboutLogin(err error) bool {
-	return slices.Contains([]codes.Code{codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied}, status.Code(err))
+	return IsDenied(err) || slices.Contains([]codes.Code{codes.InvalidArgument, codes.Unauthenticated, codes.PermissionDenied}, status.Code(err))
 }
 
 // IsLearner reports whether a call was refused because the member is a learner. The code of this error depends

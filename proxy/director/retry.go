@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"etcdops/discover/member"
 	"etcdops/proxy/director/probe"
 	"etcdops/proxy/director/state"
 	"etcdops/proxy/director/timers"
@@ -92,7 +93,7 @@ type retries struct {
 	redirects int         // retries after NoAPI and Misdirected
 
 	last    *Endpoint // where the call has last failed
-	lastErr error     // the error there; a loop doesn't replace another error of the same round
+	lastErr error     // the error there; in one round, a loop replaces no other error, and a failed connection no wrong cluster
 
 	sentAt       time.Time // when the latest attempt was sent
 	firstProofAt time.Time
@@ -204,7 +205,8 @@ func (h *retries) addFailure(r *Result) {
 	if errors.Is(r.Err, probe.ErrOnlyGRPC) {
 		h.onlyGRPC = append(h.onlyGRPC, e)
 	}
-	if len(h.tried) == 1 || r.End != Looped {
+	saysLess := r.End == Looped || (!r.IsSent && errors.As(h.lastErr, new(*member.WrongClusterError)))
+	if len(h.tried) == 1 || !saysLess {
 		h.last, h.lastErr = e, r.Err
 	}
 

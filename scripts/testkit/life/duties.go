@@ -110,11 +110,6 @@ func (v *view) canRefuse(founder Member) bool {
 		return false
 	case !slices.Contains(v.wiped, FillWiped):
 		return true
-
-	// The manual doesn't have this exception. If auth hides the list of a refused member that has passed its mark, the
-	// proxy assumes that its data is back: see member.Past.IsFork.
-	case v.ByClient && slices.Contains(v.wiped, AuthWiped):
-		return false
 	}
 
 	// A member that has passed its mark looks like a recovered one, unless the proxy has seen it behind.

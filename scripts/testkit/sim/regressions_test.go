@@ -110,7 +110,8 @@ func TestAbandonedWriteHidesNoDeadLeader(t *testing.T) {
 	})
 }
 
-// Law 13: the periodic checks end with the last client, whose successor still gets the same member.
+// Law 13: the periodic checks end with one ping after the last client, which gets the members' marks. The next client
+// still gets the same member.
 func TestProxyIsIdleAfterLastClient(t *testing.T) {
 	Run(t, Config{}, func(w *World) {
 		first := w.Client(JSON)
@@ -118,7 +119,9 @@ func TestProxyIsIdleAfterLastClient(t *testing.T) {
 		first.Close()
 
 		w.Sleep(second)
-		probes := w.Probes("")
+		probes := w.Probes("") + 3
+		w.Skip(minute)
+		w.Expect(w.Probes("") == probes, "%d probes instead of %d", w.Probes(""), probes)
 		w.Skip(2 * minute)
 		w.Expect(w.Probes("") == probes, "%d probes without a client", w.Probes("")-probes)
 		w.Client(JSON).GetLocal("k").At(member)
