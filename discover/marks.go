@@ -91,8 +91,11 @@ func (f *Follower) judgeSuspect(before member.Past, now member.Mark, list []memb
 
 		// No other history is left that a refusal could protect, and it wouldn't repair any watch.
 		if !now.IsFork && before.HasGoneBack(now) && p.HasGoneBack(now) {
-			rollback = &member.Rollback{At: time.Now().UTC().Truncate(time.Second), From: p.MarkOf(now.Member).Revision, To: now.Revision}
-			p.Marks, p.Rollback = nil, rollback
+			// A saved mark has at least half of the revision. Beyond that, a restore has raised it, and watches get an error.
+			if from := p.MarkOf(now.Member).Revision; now.Revision < 2*from {
+				rollback = &member.Rollback{At: time.Now().UTC().Truncate(time.Second), From: from, To: now.Revision}
+			}
+			p.Marks, p.Rollback = nil, cmp.Or(rollback, p.Rollback)
 		}
 		return p.With(now)
 	})

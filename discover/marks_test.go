@@ -71,6 +71,17 @@ func TestRollbackIsReportedForADay(t *testing.T) {
 	})
 }
 
+func TestRaisedRevisionIsNoRollback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, _ := followOne(t)
+		_ = f.CheckMark(t.Context(), nil, &pb.ResponseHeader{ClusterId: 7, MemberId: 1, RaftTerm: 9, Revision: 50})
+		restored := member.Mark{Member: 1, Term: 2, Revision: 1_000_000_040}
+		if err := f.judgeSuspect(*f.past.Load(), restored, f.Last().Members); err != nil || f.Rollback() != nil || f.past.Load().IsSuspect(restored) {
+			t.Errorf("got %v, %+v", err, f.past.Load())
+		}
+	})
+}
+
 // An answer that a later one has overtaken is behind the present mark, but not behind the one from before its request.
 func TestOvertakenAnswerIsNoRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

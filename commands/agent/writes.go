@@ -63,10 +63,10 @@ func (h *handlers) addProbe(e *health.Evidence, writes member.History) {
 	}
 
 	e.TimedOut = &writes.LastBad
-	if leader := health.Judge(*e).ToProbe(); leader != nil && time.Since(w.triedAt) >= h.conf.RefreshInterval {
+	if leader := health.Judge(*e).ToProbeAfterTimeouts(); leader != nil && time.Since(w.triedAt) >= h.conf.RefreshInterval {
 		// The result is for all who ask, so it must not depend on how long this caller waits.
 		_, _ = h.maintain(h.ctx, maintenance.Request{
-			Operation: maintenance.ProbeWrites, ClusterID: h.follower.Last().ClusterID, Member: leader.ID, URL: leader.AnsweredAt,
+			Operation: maintenance.ProbeWrites, ByDeletion: true, ClusterID: h.follower.Last().ClusterID, Member: leader.ID, URL: leader.AnsweredAt,
 		})
 		w.triedAt = time.Now()
 	}

@@ -9,6 +9,7 @@
 package lookup
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -203,9 +204,11 @@ func (answer *Members) IsInFile(m *health.Row) bool { return m.ID != 0 && m.ID =
 // ProbeWrites adds a health.WriteProbe to the evidence. It only returns an error if it is interrupted: the verdict says
 // if the probe wasn't possible.
 func (answer *Members) ProbeWrites(ctx context.Context) error {
-	answer.Probe = new(health.WriteProbe)
+	agents := answer.Probe // it may be up to a refresh interval old
+	answer.Probe = nil
 	leader := health.Judge(answer.Evidence).ToProbe()
 	if leader == nil {
+		answer.Probe = cmp.Or(agents, new(health.WriteProbe))
 		return nil
 	}
 	result, err := answer.Caller.Call(ctx, maintenance.Request{

@@ -17,6 +17,9 @@ import (
 func unitFiles(root string) []string {
 	unit := filepath.Join(root, "/etc/systemd/system/etcd.service")
 	dropIns, _ := filepath.Glob(unit + ".d/*.conf")
+	untilReboot, _ := filepath.Glob(filepath.Join(root, "/run/systemd/system/etcd.service.d/*.conf"))
+	dropIns = append(untilReboot, dropIns...)
+	slices.SortStableFunc(dropIns, func(a, b string) int { return strings.Compare(filepath.Base(a), filepath.Base(b)) })
 	return append([]string{unit}, dropIns...)
 }
 

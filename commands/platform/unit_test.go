@@ -23,6 +23,7 @@ func TestForcedByUnit(t *testing.T) {
 		"no unit":                   {nil, ""},
 		"no setting":                {files{unit: start}, ""},
 		"flag":                      {files{unit: forcedStart}, unit},
+		"systemctl edit --runtime":  {files{unit: start, "/run/systemd/system/etcd.service.d/override.conf": on}, "/run/systemd/system/etcd.service.d/override.conf"},
 		"one dash":                  {files{unit: start + " -force-new-cluster --name m1"}, unit},
 		"quoted flag":               {files{unit: start + ` "--force-new-cluster"`}, unit},
 		"quoted value":              {files{unit: start + ` --force-new-cluster='true'`}, unit},

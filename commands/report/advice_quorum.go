@@ -111,7 +111,7 @@ func (a *adviser) replaced(s plan.Step) words {
 func (a *adviser) fork(s plan.Step, name string) words {
 	switch s.Action {
 	case health.AcceptCluster:
-		return say(prose.F("Only if somebody has restored %s to replace the cluster, and you can lose the writes that it lacks, run this for each proxy:", name),
+		return say(prose.F("Only if somebody has restored or recovered %s to replace the cluster, and you can lose the writes that it lacks, run this for each proxy:", name),
 			a.forProxy("accept-cluster", a.verdict.OtherCluster.String()))
 	case health.Start:
 		return say(prose.F("Start etcd on %s%s", cmp.Or(machines(s.Members), "the other members"), a.howToStart()))

@@ -96,8 +96,8 @@ func NewStatus(answers *lookup.Status, environ []string) *Status {
 	r.adviseOnCertUser()
 	if back := r.Status.Rollback; back != nil {
 		r.addWarning(newStep(health.RestartWatchers, nil, prose.F(
-			"The cluster's data went back %s ago, as after a restore (revision %s, then %s), so watches may miss changes. Restart the programs that watch keys. Then end this warning, which otherwise lasts a day:",
-			console.Duration(time.Since(back.At)), humanize.Comma(back.From), humanize.Comma(back.To)), a.forProxy("accept-cluster", r.Status.ClusterID.String())))
+			"The cluster's data went back %s ago, as after a restore, so watches may miss changes. Restart the programs that watch keys. Then end this warning, which otherwise lasts a day:",
+			console.Duration(time.Since(back.At))), a.forProxy("accept-cluster", r.Status.ClusterID.String())))
 	}
 	return r
 }

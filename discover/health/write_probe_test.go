@@ -43,13 +43,13 @@ func TestVerdictAfterTimeouts(t *testing.T) {
 		description, version string
 		age                  time.Duration
 		probe                *WriteProbe
-		isProbed, doubts     bool
+		doubts               bool
 	}{
-		{"3", "3.7.5", time.Second, nil, true, true},
-		{"3", "3.7.5", time.Second, &WriteProbe{Done: true}, true, false},
-		{"3; all no-status; all no-metrics; all no-peer-link", "3.5.35", time.Second, nil, true, true},
-		{"3", "3.5.4", time.Second, nil, false, true},
-		{"3", "3.5.4", time.Hour, nil, false, false},
+		{"3", "3.7.5", time.Second, nil, true},
+		{"3", "3.7.5", time.Second, &WriteProbe{Done: true}, false},
+		{"3; all no-status; all no-metrics; all no-peer-link", "3.5.35", time.Second, nil, true},
+		{"3; m3 stopped", "3.5.4", time.Second, nil, true},
+		{"3", "3.5.4", time.Hour, nil, false},
 	} {
 		e := evidenceOf(t, test.description)
 		e.TimedOut, e.Probe = new(e.At.Add(-test.age)), test.probe
@@ -57,7 +57,7 @@ func TestVerdictAfterTimeouts(t *testing.T) {
 			e.Members[n].Version = test.version
 		}
 		v := Judge(e)
-		if (v.ToProbe() != nil) != test.isProbed || !v.Writes() || strings.Contains(v.String(), "timed out") != test.doubts {
+		if v.ToProbeAfterTimeouts() == nil || !v.Writes() || strings.Contains(v.String(), "timed out") != test.doubts {
 			t.Errorf("%+v: %s", test, v)
 		}
 	}

@@ -210,7 +210,7 @@ func (e *WrongClusterError) Error() string {
 func (e *WrongClusterError) Hint(flags string) prose.Text {
 	if e.Fork != "" {
 		return prose.F("stop it, and start the other members: see `etcdops help lost-data`; "+
-			"only if it was restored to replace them, run this on the proxy's machine: `etcdops proxy accept-cluster %s%s`", e.Seen, flags)
+			"only if it was restored or recovered to replace them, run this on the proxy's machine: `etcdops proxy accept-cluster %s%s`", e.Seen, flags)
 	}
 	return prose.F("if that member has lost its data, see `etcdops help lost-data`; "+
 		"only if you can lose the writes that it lacks, as after a restore, run this on the proxy's machine: `etcdops proxy accept-cluster %s%s`", e.Seen, flags)

@@ -52,12 +52,17 @@ func (p Past) MayFork(list []Member) bool {
 
 func (p Past) leavesQuorum(apart int) bool { return p.Voters-apart >= Quorum(p.Voters) }
 
-// IsSuspect reports whether a member is behind its own mark, or has been refused. One without a mark must be behind all others.
+// firstTerm is the term in which a new or restored cluster elects its first leader. A recovery needs a later one.
+const firstTerm = 2
+
+// IsSuspect reports whether a member is behind its own mark, or has been refused. One without a mark must look new, and be
+// behind all others.
 func (p Past) IsSuspect(now Mark) bool {
 	if own := p.MarkOf(now.Member); own.Member != 0 {
 		return own.IsFork || now.isBehind(own)
 	}
-	return len(p.Marks) > 0 && !slices.ContainsFunc(p.Marks, func(other Mark) bool { return !now.isBehind(other) })
+	looksNew := now.Term <= firstTerm || now.Revision == EmptyRevision
+	return looksNew && len(p.Marks) > 0 && !slices.ContainsFunc(p.Marks, func(other Mark) bool { return !now.isBehind(other) })
 }
 
 // IsFork reports whether a member has lost data, and runs apart from a quorum that may still have it. A cluster's first
@@ -122,9 +127,15 @@ func (p Past) For(list List) Past {
 		p.Voters = max(p.Voters, len(slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.IsLearner })))
 	}
 
-	// A stand-in for a hidden list has no ID, and may be any member.
-	isComplete := len(list.Earlier) == 0 && !slices.ContainsFunc(list.Members, func(m Member) bool { return m.ID == 0 })
-	p.Marks = slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return isComplete && !HasID(list.Members, m.Member) })
+	switch {
+	case !slices.ContainsFunc(list.Members, func(m Member) bool { return m.ID != 0 }):
+		// Endpoints stand in for a hidden list, and may not be all. If two members have answered, there may be a third.
+		if len(p.Marks) > 1 {
+			p.Voters = max(p.Voters, 3)
+		}
+	case len(list.Earlier) == 0:
+		p.Marks = slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return !HasID(list.Members, m.Member) })
+	}
 	return p
 }
 

@@ -51,6 +51,16 @@ func TestEitherNumberShowsAFork(t *testing.T) {
 	}
 }
 
+// A member that was down all the time has no mark. After --force-new-cluster, it is behind the others, but isn't new.
+func TestMemberWithoutMark(t *testing.T) {
+	for now, isFork := range map[Mark]bool{{Term: 2, Revision: 7}: true, {Term: 5, Revision: EmptyRevision}: true, {Term: 3, Revision: 60}: false} {
+		now.Member = 9
+		if got := pastOfSize(3).IsFork(now, listOfSize(1)); got != isFork {
+			t.Errorf("%+v: got %v", now, got)
+		}
+	}
+}
+
 // Without a list, members are forks until so many have gone back that no quorum is left.
 func TestForksWithHiddenLists(t *testing.T) {
 	past := pastOfSize(5)
@@ -88,7 +98,7 @@ func TestPastFollowsTheList(t *testing.T) {
 		"shrunk":          {List{ClusterID: 1, Members: listOfSize(1)}, 1, 1},
 		"maybe outdated":  {List{ClusterID: 1, Members: listOfSize(1), Earlier: [][]Member{listOfSize(3)}}, 3, 3},
 		"being replayed":  {List{ClusterID: 1, Members: append(listOfSize(2), Member{ID: 3})}, 3, 3},
-		"hidden":          {List{ClusterID: 1, Members: []Member{{Name: "m1:2379"}, {Name: "m2:2379"}}}, 2, 3},
+		"hidden":          {List{ClusterID: 1, Members: []Member{{Name: "m1:2379"}, {Name: "m2:2379"}}}, 3, 3},
 		"another cluster": {List{ClusterID: 2, Members: listOfSize(3)}, 3, 0},
 	} {
 		if got := past.For(test.list); got.Voters != test.voters || len(got.Marks) != test.marks {

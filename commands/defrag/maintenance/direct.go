@@ -213,18 +213,19 @@ func (w stallWriter) Write(p []byte) (int, error) {
 
 // probeWrites lists the alarms. It only logs in if the member requires that, because a login goes through the log too.
 // An error means that the member has refused the user, which says nothing about writes.
-func (s *session) probeWrites(ctx context.Context) (Answer, error) {
+func (s *session) probeWrites(ctx context.Context) (_ Answer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	_, err := s.client.AlarmList(ctx)
+	if !s.ByDeletion {
+		_, err = s.client.AlarmList(ctx)
+	}
 	switch {
-	case !remote.IsDenied(err):
-	case s.User.Name == "":
+	case s.ByDeletion, remote.IsDenied(err) && s.User.Name == "":
 		// etcd only checks the permission for a deletion when it applies the entry. This range can't contain a key.
 		if _, err = s.client.Delete(ctx, "b", clientv3.WithRange("a")); remote.IsDenied(err) {
 			err = nil
 		}
-	default:
+	case remote.IsDenied(err):
 		var asUser context.Context
 		if asUser, err = remote.LogIn(ctx, s.client, s.User); err == nil {
 			_, err = s.client.AlarmList(asUser)

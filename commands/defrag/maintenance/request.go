@@ -45,11 +45,12 @@ type Request struct {
 	URL       string             `json:"url"`
 	User      remote.Credentials `json:"user"`
 
-	Revision  int64           `json:"revision,omitempty"`
-	MayLead   bool            `json:"may_lead,omitempty"` // a leader is defragmented too, instead of ErrLeads
-	Successor member.MemberID `json:"successor,omitempty"`
-	Lease     int64           `json:"lease,omitempty"`
-	TTL       time.Duration   `json:"ttl,omitempty"`
+	Revision   int64           `json:"revision,omitempty"`
+	MayLead    bool            `json:"may_lead,omitempty"` // a leader is defragmented too, instead of ErrLeads
+	Successor  member.MemberID `json:"successor,omitempty"`
+	ByDeletion bool            `json:"-"` // ProbeWrites doesn't try to list the alarms
+	Lease      int64           `json:"lease,omitempty"`
+	TTL        time.Duration   `json:"ttl,omitempty"`
 }
 
 // Answer is the result of a request.
