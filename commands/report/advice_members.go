@@ -52,7 +52,7 @@ func (a *adviser) absent(s plan.Step) words {
 	case s.Action == health.Reach && s.Cause == health.Unusable:
 		return say(prose.F("%s But this machine can't reach the client URL: check the address, etcd's %s and the firewall.", signOfLife(s.Members), a.setting("listen-client-urls")))
 	case s.Cause == health.Stopped && len(forks) > 0: // with an empty log, it would panic or hang
-		text := prose.F("%s has run without its data, so only start it once that is back. Otherwise, it must join again: see `etcdops help lost-data`", forks.Names("and"))
+		text := prose.F("%s has run without its data, so only start it once that is back.", forks.Names("and"))
 		if others := s.Members.Without(forks...); len(others) > 0 {
 			text = prose.F("Start etcd on %s%s %s", machines(others), a.howToStart(), text)
 		}
