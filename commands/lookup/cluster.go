@@ -98,7 +98,7 @@ func (c *cluster) Members(ctx context.Context, q Question) (*Members, error) {
 	c.finder.addLocal(ctx, answer, c.memberFiles())
 	hasMemberList := r.Members[0].ID != 0 // auth may hide it
 	if c.file != nil && c.file.ListsItself() && hasMemberList && answer.fileID == 0 {
-		answer.Note = prose.F("the member in %s isn't in this cluster; to add it, see: `etcdops help lost-data`", c.file.Path)
+		answer.Note = prose.F("the member in %s isn't in this cluster, and either side may have lost its data; before you add it, see: `etcdops help lost-data`", c.file.Path)
 	}
 	return answer, nil
 }
