@@ -89,7 +89,7 @@ func (f *Follower) judgeSuspect(before member.Past, now member.Mark, list []memb
 	f.changePast(before.ClusterID, func(p member.Past) member.Past {
 		now.IsFork = before.IsSuspect(now) && p.IsFork(now, list)
 
-		// No other history is left that a refusal could protect, and it wouldn't repair any watch.
+		// The whole cluster has gone back. It is served, because no other data is left that a refusal could protect.
 		if !now.IsFork && before.HasGoneBack(now) && p.HasGoneBack(now) {
 			// A saved mark has at least half of the revision. Beyond that, a restore has raised it, and watches get an error.
 			if from := p.MarkOf(now.Member).Revision; now.Revision < 2*from {
@@ -143,7 +143,7 @@ func (f *Follower) saveMarks() {
 	}
 }
 
-// Rollback returns the last time that the cluster has gone back, if that was in the last day and nobody has accepted it. Otherwise, it returns nil.
+// Rollback returns the cluster's last rollback. It returns nil if there was none in the last day, or since accept-cluster.
 func (f *Follower) Rollback() *member.Rollback {
 	if rollback := f.past.Load().Rollback; rollback != nil && time.Since(rollback.At) < rollbackNotice {
 		return rollback

@@ -86,7 +86,8 @@ func (h *handlers) WritesFail(status *admin.Status, stats *admin.Stats) bool {
 	if hasQuorum && time.Since(last) >= h.conf.RefreshInterval && h.writes.scrapedAt.CompareAndSwap(last.UnixNano(), time.Now().UnixNano()) {
 		haveFailed := stats.Failures.Last != nil && stats.Failures.Last.After(last)
 		go func() {
-			if reading, _ := h.alarm(h.anyEndpoint(), "", idleAlarmIntervals*h.conf.RefreshInterval); reading.Kind != "" || haveFailed || h.writes.fail.Load() {
+			reading, _ := h.alarm(h.anyEndpoint(), "", idleAlarmIntervals*h.conf.RefreshInterval)
+			if reading.Kind != "" || haveFailed || h.writes.fail.Load() {
 				_, _ = h.evidence(h.ctx, control.MembersRequest{Depth: health.DepthStatus})
 			}
 		}()

@@ -71,7 +71,7 @@ func (r *Row) explainUnused(whys []prose.Text, e member.Endpoint) []prose.Text {
 		return append(whys, "it has just come back, and the proxy uses it after its next check")
 
 	// Our request has failed for the same reason.
-	case isLocalURL && r.Reason != "" && r.Fallback == "":
+	case r.IsFork, isLocalURL && r.Reason != "" && r.Fallback == "":
 		return whys
 
 	// Another cluster has taken the member's address, so r.Reason is about a member of that cluster. At a local URL or a
