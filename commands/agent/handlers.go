@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"etcdops/commands/control"
-	"etcdops/commands/defrag/maintenance"
+	"etcdops/commands/maintenance"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"

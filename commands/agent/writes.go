@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"etcdops/commands/control"
-	"etcdops/commands/defrag/maintenance"
+	"etcdops/commands/maintenance"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/proxy/admin"

@@ -18,8 +18,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/commands/console"
-	"etcdops/commands/defrag/maintenance"
 	"etcdops/commands/lookup"
+	"etcdops/commands/maintenance"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"

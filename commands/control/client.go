@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"etcdops/commands/defrag/maintenance"
+	"etcdops/commands/maintenance"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/member"

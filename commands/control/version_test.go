@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"etcdops/commands/console"
-	"etcdops/commands/defrag/maintenance"
+	"etcdops/commands/maintenance"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/prose"

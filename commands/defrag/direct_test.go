@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/test/bufconn"
 
-	"etcdops/commands/defrag/maintenance"
+	"etcdops/commands/maintenance"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/fake"
 )

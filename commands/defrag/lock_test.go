@@ -10,7 +10,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"etcdops/commands/defrag/maintenance"
+	"etcdops/commands/maintenance"
 )
 
 func TestReleasedLock(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/commands/console"
-	"etcdops/commands/defrag/maintenance"
+	"etcdops/commands/maintenance"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"

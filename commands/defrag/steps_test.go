@@ -9,8 +9,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"etcdops/commands/console"
-	"etcdops/commands/defrag/maintenance"
 	"etcdops/commands/lookup"
+	"etcdops/commands/maintenance"
 )
 
 // scenario is a run with --yes in a fake cluster.

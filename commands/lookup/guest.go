@@ -13,7 +13,7 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/defrag/maintenance"
+	"etcdops/commands/maintenance"
 	"etcdops/discover"
 	"etcdops/discover/access"
 	"etcdops/discover/health"
