@@ -1,4 +1,4 @@
-// Package scripts tests how scripts/verify chooses its parts. It runs none of the real ones.
+// Package scripts tests how scripts/verify chooses its parts and scripts. It runs none of the real ones.
 package scripts
 
 import (
@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -20,56 +19,36 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// smallTable has parts that run the shell's own commands of these names.
-const smallTable = `# A comment.
-true  1  passes
-	a/*.go
-	c/*_test.go
-false 2  fails
-	b/* d/
-
-all   -  every part
-	go.mod
-none  -  no part
-	*.md *_test.go
-`
-
-func TestChanged(t *testing.T) {
-	needs.Program(t, "git")
-	const list = "; scripts/verify changed --list"
+func TestVerify(t *testing.T) {
+	const files = `mkdir -p testdata/{script,crash,screens}
+		touch testdata/script/{backup,defrag,promote-3.4,promote-354}.txtar testdata/crash/old-backups.txtar testdata/screens/backup.txt
+	`
+	const backups = `^The scripts about backup: testdata/crash/old-backups.txtar testdata/script/backup.txtar`
 	for _, test := range []struct {
 		name, commands string
 		want           string // a regular expression for the output, with single spaces
 		code           int
 	}{
-		{"nothing", ":" + list, `^No part is needed`, 0},
-		{"only the row none", "touch x.md a/x_test.go; scripts/verify changed", `^No part is needed[^=]*$`, 0},
-		{"edited", "echo >>a/one.go" + list, `BY true 1 a/one.go total 1$`, 0},
-		{"untracked", "mkdir a/d; touch 'a/d/ä b.go'" + list, `BY true 1 a/d/ä b.go total 1$`, 0},
-		{"ignored", "echo .gitignore >.gitignore" + list, `^No part is needed`, 0},
-		{"deleted", "rm b/two" + list, `BY false 2 b/two total 2$`, 0},
-		{"renamed", "git mv a/one.go b" + list, `BY true 1 a/one.go false 2 b/one.go total 3$`, 0},
-		{"committed", "rm b/two; git commit -qam x" + list + " HEAD~", `BY false 2 b/two total 2$`, 0},
-		{"on a branch", "git checkout -qb x; rm b/two; git commit -qam x" + list, `BY false 2 b/two total 2$`, 0},
-		{"without main", "git branch -m x; rm b/two" + list, `BY false 2 b/two total 2$`, 0},
-		{"a test", "mkdir c; touch c/x_test.go" + list, `BY true 1 c/x_test.go total 1$`, 0},
-		{"a directory", "mkdir d; touch d/x.go" + list, `BY false 2 d/x.go total 2$`, 0},
-		{"not its tests or subdirectories", "mkdir -p d/e; touch d/x_test.go d/e/x.md" + list, `^No part is needed`, 0},
+		{"list", "scripts/verify about --list backup", backups + `$`, 0},
+		{"from another directory", "cd testdata; ../scripts/verify about backup --list", backups + `$`, 0},
+		{"passes", "scripts/verify about backup", backups + ` == crashes .* == script .* TIME crashes passed \d+ s script passed \d+ s$`, 0},
+		{"fails", `echo '[[ $* != *crash* ]]' >>bin/go; scripts/verify about backup`, `crashes FAILED \d+ s script passed \d+ s$`, 1},
+		{"a dot", "scripts/verify about --list 3.4", `: testdata/script/promote-3.4.txtar$`, 0},
+		{"a star", "scripts/verify about '*'", `^verify: no script in testdata has "\*" in its name hint: `, 2},
+		{"the extension", "scripts/verify about txtar", `^verify: no script `, 2},
+		{"a directory", "scripts/verify about crash", `^verify: no script `, 2},
+		{"no word", "scripts/verify about", `^verify: about requires a word hint: `, 2},
+		{"an empty word", "scripts/verify about ''", `^verify: about requires a word hint: `, 2},
+		{"two words", "scripts/verify about member start", `^verify: unexpected argument "start" hint: `, 2},
+		{"unknown flag", "scripts/verify about --lsit backup", `^verify: unexpected argument "--lsit" hint: `, 2},
+		{"a part runs all its scripts", "word=backup scripts/verify script", `-run TestScripts/\\Q\\E `, 0},
+		{"all parts", `printf '# A comment.\ntrue 1 x\n\nfalse 1 x\n' >scripts/verify-parts.txt; scripts/verify`, `^== true == false PART`, 1},
 		{"an argument", "echo 'echo:a/b 1 prints' >scripts/verify-parts.txt; scripts/verify", `^== echo:a/b a/b PART`, 0},
-		{"the row all", "touch go.mod" + list, `BY true 1 go.mod false 2 go.mod total 3$`, 0},
-		{"in no row", "touch new" + list, `^verify: new is in no row .* true 1 new false 2 new total 3$`, 0},
-		{"a part passes", "rm a/one.go; cd b; ../scripts/verify changed", `total 1 == true PART RESULT TIME true passed \d+ s$`, 0},
-		{"a part fails", "touch go.mod; scripts/verify changed", `true passed \d+ s false FAILED`, 1},
-		{"all parts", "scripts/verify", `^== true == false PART`, 1},
 		{"not a part", "scripts/verify none", `^verify: unknown part none hint: .* scripts/verify-parts.txt$`, 2},
-		{"unknown commit", "scripts/verify changed nope", `^verify: nope is not a commit of this repository hint: [^:]*$`, 2},
-		{"a path as the commit", "scripts/verify changed a", `^verify: a is not a commit`, 2},
-		{"two commits", "scripts/verify changed HEAD main", `^verify: unexpected argument main hint: `, 2},
-		{"unknown flag", "scripts/verify changed --lsit", `^verify: unexpected argument --lsit hint: `, 2},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			output, code := inRepository(t, smallTable, test.commands)
+			output, code := withStubs(t, files+test.commands)
 			if code != test.code || !regexp.MustCompile(test.want).MatchString(strings.Join(strings.Fields(output), " ")) {
 				t.Errorf("exit code %d, want %d and %s:\n%s", code, test.code, test.want, output)
 			}
@@ -77,11 +56,33 @@ func TestChanged(t *testing.T) {
 	}
 }
 
-func TestChangedReadsTheRealTable(t *testing.T) {
-	const change = "mkdir -p proxy/director; touch proxy/director/new{,_test}.go; scripts/verify changed --list"
-	output, code := inRepository(t, read(t, "verify-parts.txt"), change)
-	if code != 0 || !slices.Equal(findAll(`(?m)^(\S+) +\d+ `, output), []string{"machines", "race", "sim"}) {
-		t.Errorf("exit code %d:\n%s", code, output)
+// Each directory with scripts needs a part that runs it, and that passes the word on.
+func TestAboutReachesEveryDirectory(t *testing.T) {
+	scripts, _ := filepath.Glob("../testdata/*/*.txtar")
+	dirs := slices.Compact(findAll(`(?m)^\.\./(.*)/`, strings.Join(scripts, "\n")))
+	if len(dirs) == 0 {
+		t.Fatal("testdata has no scripts")
+	}
+	for _, dir := range dirs {
+		output, code := withStubs(t, "mkdir -p "+dir+"; touch "+dir+"/a-word.txtar; scripts/verify about word")
+		if code != 0 || !strings.Contains(output, `TestScripts/\Qword\E`) || !strings.Contains(output, "-scripts "+dir) {
+			t.Errorf("%s: exit code %d:\n%s", dir, code, output)
+		}
+	}
+}
+
+// The part systemd runs some scripts alone. A run that selects no script would fail.
+func TestAboutSplitsTheScriptsForSystemd(t *testing.T) {
+	const files = "mkdir -p testdata/systemd; touch testdata/systemd/{proxy-restart,proxy-stop-timeout}.txtar\n"
+	for word, want := range map[string][]string{
+		"restart": {`\Qrestart\E`},
+		"timeout": {`^proxy-stop-timeout$`},
+		"proxy":   {`\Qproxy\E`, `^proxy-stop-timeout$`},
+	} {
+		output, code := withStubs(t, files+"scripts/verify about "+word)
+		if code != 0 || !slices.Equal(findAll(`-test.run TestScripts/(\S+)`, output), want) {
+			t.Errorf("%s: exit code %d, want runs of %q:\n%s", word, code, want, output)
+		}
 	}
 }
 
@@ -107,89 +108,6 @@ func TestEveryFuzzTestHasARow(t *testing.T) {
 	}
 }
 
-func TestTableMatchesTheRepository(t *testing.T) {
-	files := gitFiles(t, "ls-files", "-z")
-	unknown := slices.Clone(files)
-	for _, row := range readRows(t) {
-		for pattern, matches := range row.patterns {
-			if !slices.ContainsFunc(files, matches) {
-				t.Errorf("%s in verify-parts.txt matches no tracked file", pattern)
-			}
-			unknown = slices.DeleteFunc(unknown, matches)
-		}
-	}
-	if len(unknown) > 0 {
-		t.Errorf("add these files to a row of verify-parts.txt: %q", unknown)
-	}
-}
-
-// TestBudgets limits the minutes for a change to one page, and to all files of one directory. With -v, it prints them.
-func TestBudgets(t *testing.T) {
-	const pageMinutes, dirMinutes = 5, 20
-	rows := readRows(t)
-	check := func(name string, files []string, budget int) {
-		parts, minutes := selectParts(rows, files)
-		if minutes > budget {
-			t.Errorf("%s selects %d minutes, want at most %d: %s", name, minutes, budget, parts)
-		} else if testing.Verbose() {
-			t.Logf("%2d %s %s", minutes, name, parts)
-		}
-	}
-	dirs := map[string][]string{}
-	for _, file := range gitFiles(t, "ls-files", "-z", "--", ":!go.mod", ":!go.sum") { // these two change every package
-		if strings.HasSuffix(file, ".md") {
-			check(file, []string{file}, pageMinutes)
-		}
-		dir, _, _ := strings.Cut(filepath.Dir(file), "/testdata") // a package includes its test data
-		dirs[dir] = append(dirs[dir], file)
-	}
-	for dir, files := range dirs {
-		check(dir, files, dirMinutes)
-	}
-}
-
-// row is a row of verify-parts.txt. The row "all" has the minutes of all parts.
-type row struct {
-	name     string
-	minutes  int
-	patterns map[string]func(file string) bool
-}
-
-func readRows(t *testing.T) (rows []row) {
-	t.Helper()
-	total := 0
-	for _, match := range regexp.MustCompile(`(?m)^(\w\S*) +(\d+|-) .*((?:\n\t.*)*)`).FindAllStringSubmatch(read(t, "verify-parts.txt"), -1) {
-		r := row{name: match[1], patterns: map[string]func(string) bool{}}
-		r.minutes, _ = strconv.Atoi(match[2]) // 0 for "-"
-		total += r.minutes
-		if r.name == "all" {
-			r.minutes = total
-		}
-		for pattern := range strings.FieldsSeq(match[3]) {
-			expression := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(pattern), `\*`, ".*") + "$")
-			r.patterns[pattern] = func(file string) bool {
-				return strings.HasSuffix(file, "_test.go") == strings.HasSuffix(pattern, "_test.go") &&
-					(expression.MatchString(file) || filepath.Dir(file)+"/" == pattern)
-			}
-		}
-		rows = append(rows, r)
-	}
-	return rows
-}
-
-func selectParts(rows []row, files []string) (parts []string, minutes int) {
-	for _, row := range rows {
-		for _, matches := range row.patterns {
-			if row.minutes > 0 && slices.ContainsFunc(files, matches) {
-				parts = append(parts, row.name)
-				minutes += row.minutes
-				break
-			}
-		}
-	}
-	return parts, minutes
-}
-
 // gitFiles returns the files of this repository that a git command with -z lists.
 func gitFiles(t *testing.T, args ...string) []string {
 	t.Helper()
@@ -203,21 +121,23 @@ func gitFiles(t *testing.T, args ...string) []string {
 	return strings.Split(strings.TrimSuffix(string(listed), "\x00"), "\x00")
 }
 
-// inRepository runs shell commands in a new git repository with scripts/verify, a table, a/one.go and b/two.
-func inRepository(t *testing.T, table, commands string) (output string, code int) {
+// withStubs runs shell commands in a new directory with scripts/verify and its list of parts. The programs that would
+// build, install or run something only print their arguments.
+func withStubs(t *testing.T, commands string) (output string, code int) {
 	t.Helper()
-	needs.Program(t, "git")
-	const setup = `mkdir scripts a b; echo one >a/one.go; echo two >b/two
-		echo "$1" >scripts/verify; chmod +x scripts/verify; echo "$2" >scripts/verify-parts.txt
-		git init -q --template= -b main; git add .; git commit -qm first
+	const setup = `mkdir -p bin tools docs scripts/package
+		echo "$1" >scripts/verify
+		echo "$2" >scripts/verify-parts.txt
+		for stub in bin/{go,apt-get,unshare} scripts/{isolate,sdbox} tools/tool; do
+			printf '#!/usr/bin/env bash\necho "$0" "$@"\n' >$stub
+		done
+		printf '#!/bin/sh\necho tools/tool\n' >scripts/tools
+		chmod +x bin/* scripts/* tools/*
+		PATH=$PWD/bin:$PATH
 	`
-	shell := exec.CommandContext(t.Context(), "bash", "-ec", setup+commands, "bash", read(t, "verify"), table)
+	shell := exec.CommandContext(t.Context(), "bash", "-ec", setup+commands, "bash", read(t, "verify"), read(t, "verify-parts.txt"))
 	shell.Dir = t.TempDir()
-	shell.Env = []string{
-		"PATH=" + os.Getenv("PATH"), "TMPDIR=" + filepath.Dir(shell.Dir), "GIT_CONFIG_NOSYSTEM=1",
-		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=maintenance.auto", "GIT_CONFIG_VALUE_0=false", // it would run in the background
-		"GIT_AUTHOR_NAME=test", "GIT_COMMITTER_NAME=test", "EMAIL=test@example.com",
-	}
+	shell.Env = []string{"PATH=" + os.Getenv("PATH"), "TMPDIR=" + filepath.Dir(shell.Dir)}
 	text, err := shell.CombinedOutput()
 	if shell.ProcessState == nil {
 		t.Fatal(err)
