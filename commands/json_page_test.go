@@ -12,6 +12,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/discover"
 	"etcdops/discover/health"
+	"etcdops/discover/health/measure"
 )
 
 const jsonPageFile = "docs/reference/json.md"
@@ -30,7 +31,7 @@ var valueSets = map[string][]string{
 	"obstacle":       {"promote/recovery", "EtcdRuns"},
 	"gap":            {"discover/health", "NotAsked"},
 	"role":           {"discover/health", "RoleVoter"},
-	"finding":        {"discover/health", "SlowDisk"},
+	"finding":        {"discover/health/measure", "SlowDisk"},
 	"no check":       {"discover/member", "OneVoter"},
 	"source":         {"discover", "SourceDiscovery"},
 	"source state":   {"discover", "SourceUsed"},
@@ -230,7 +231,7 @@ func inBackticks(cell string) (words []string) {
 
 func TestEmptyListsAreArrays(t *testing.T) {
 	var text strings.Builder
-	values := []any{discover.Resolution{}, discover.Source{}, discover.Precedence{}, health.Row{}, health.Verdict{}, health.Measurement{}}
+	values := []any{discover.Resolution{}, discover.Source{}, discover.Precedence{}, health.Row{}, health.Verdict{}, measure.Measurement{}}
 	if err := console.WriteJSON(&text, values, ""); err != nil || strings.Contains(text.String(), "null") || !strings.Contains(text.String(), `"alarms":[]`) {
 		t.Errorf("got %s, %v", &text, err)
 	}

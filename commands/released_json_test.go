@@ -16,7 +16,7 @@ import (
 	"etcdops/commands/promotion"
 	"etcdops/commands/report"
 	"etcdops/commands/smoke"
-	"etcdops/discover/health"
+	"etcdops/discover/health/measure"
 )
 
 // documents contains what each command prints with -o json.
@@ -35,7 +35,7 @@ var documents = map[string]reflect.Type{
 	"proxy promote":           reflect.TypeFor[promotion.Result](),
 	"proxy smoke-test":        reflect.TypeFor[smoke.Report](),
 	"proxy status":            reflect.TypeFor[report.Status](),
-	"proxy members --measure": reflect.TypeFor[health.Measurement](),
+	"proxy members --measure": reflect.TypeFor[measure.Measurement](),
 	"version":                 reflect.TypeFor[versions](),
 }
 

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"time"
 
-	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -122,8 +122,8 @@ func (c Config) Service() source.Service {
 }
 
 // Inspector returns an Inspector with these settings.
-func (c Config) Inspector() *health.Inspector {
-	return &health.Inspector{Access: c.Members, PeerTLS: c.PeerTLS}
+func (c Config) Inspector() *collect.Inspector {
+	return &collect.Inspector{Access: c.Members, PeerTLS: c.PeerTLS}
 }
 
 // canonicalFlags returns the source flags as the cluster file stores them: without secrets, and

@@ -9,7 +9,7 @@ import (
 
 	"etcdops/discover/choice"
 	"etcdops/discover/dial"
-	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
@@ -49,7 +49,7 @@ func (s *search) identify(ctx context.Context, next choice.Memory, last []member
 
 // CheckFallbacks corrects r.Clients if the proxy would use its fallbacks. Without fallbacks, it sends no requests.
 // isOwn reports whether a URL is the proxy's own.
-func (r *Resolution) CheckFallbacks(ctx context.Context, inspector *health.Inspector, isOwn func(string) bool) {
+func (r *Resolution) CheckFallbacks(ctx context.Context, inspector *collect.Inspector, isOwn func(string) bool) {
 	asked := slices.DeleteFunc(slices.Clone(r.Fallbacks), func(m member.Member) bool { return isOwn(m.ClientURLs[0]) })
 	count := len(asked)
 	if count == 0 {

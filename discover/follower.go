@@ -14,7 +14,7 @@ import (
 
 	"etcdops/discover/choice"
 	"etcdops/discover/datadir"
-	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -219,7 +219,7 @@ func (f *Follower) Dialer() remote.Dialer {
 }
 
 // Inspector returns an Inspector for the members. It logs in unless the user name is empty.
-func (f *Follower) Inspector(login remote.Credentials) *health.Inspector {
+func (f *Follower) Inspector(login remote.Credentials) *collect.Inspector {
 	inspector := f.Sources().Inspector()
 	inspector.Login = login
 	inspector.Marks = f

@@ -12,7 +12,7 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
-	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/fake"
@@ -48,7 +48,7 @@ func TestFarMemberWithTLSAndAuth(t *testing.T) {
 			f := fake.Leader(clusterA)
 			f.Denied, f.TLS = rpctypes.ErrGRPCUserEmpty, &tls.Config{Certificates: issuer.TLS.Certificates}
 			f.Serve(t, "m1:2379")
-			inspector := &health.Inspector{}
+			inspector := &collect.Inspector{}
 			inspector.TLS, inspector.DialTimeout = fake.Trusting(issuer), time.Second
 			fake.DialPipes(t, map[string]func(context.Context) (net.Conn, error){"example.com:2379": func(ctx context.Context) (net.Conn, error) {
 				time.Sleep(connecting)
@@ -93,7 +93,7 @@ func TestServerNameWithGRPC(t *testing.T) {
 		f := fake.Leader(clusterA)
 		f.TLS = &tls.Config{Certificates: issuer.TLS.Certificates}
 		f.Serve(t, "m1:2379")
-		inspector := &health.Inspector{}
+		inspector := &collect.Inspector{}
 		inspector.TLS = fake.Trusting(issuer)
 		if _, _, _, err := listMembers(t.Context(), &inspector.Access, "https://m1:2379", "example.com", true); err != nil {
 			t.Error(err)

@@ -15,6 +15,8 @@ import (
 	"etcdops/commands/maintenance"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
+	"etcdops/discover/health/measure"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -26,7 +28,7 @@ import (
 // handlers answer the requests that commands send to the control socket, and those for metrics.
 type handlers struct {
 	*agent
-	collector health.Collector
+	collector collect.Collector
 	timeline  health.Timeline
 	writes    writeChecks
 	recovery  lastRecovery
@@ -166,7 +168,7 @@ func (h *handlers) addSearchFailure(e *health.Evidence) {
 // collect refreshes the member list and asks the members at the same time, because both are slow if members hang or are
 // far away. If the list has changed, it asks the members again. It also returns the list, and logs in to get it if
 // necessary. If the login fails, the list is unconfirmed, and the rows show why.
-func (h *handlers) collect(ctx context.Context, inspector *health.Inspector, r control.MembersRequest) (health.Evidence, member.List) {
+func (h *handlers) collect(ctx context.Context, inspector *collect.Inspector, r control.MembersRequest) (health.Evidence, member.List) {
 	if r.Depth == health.DepthNear { // the list by which the proxy chooses its endpoints is good enough
 		return h.collectLast(ctx, inspector, r)
 	}
@@ -219,7 +221,7 @@ type refreshResult struct {
 
 // collectLast asks the members of the last list. All machines may poll at health.DepthStatus, so up to that depth it only
 // looks for other clusters if ours may be a stray member.
-func (h *handlers) collectLast(ctx context.Context, inspector *health.Inspector, r control.MembersRequest) (health.Evidence, member.List) {
+func (h *handlers) collectLast(ctx context.Context, inspector *collect.Inspector, r control.MembersRequest) (health.Evidence, member.List) {
 	list, _ := h.follower.LastFor(ctx, inspector.Login)
 	var foreign []member.Foreign
 	var asking sync.WaitGroup
@@ -241,9 +243,9 @@ func hasChanged(last, now member.List) bool {
 }
 
 // measure returns a measurement without members if the agent has found no cluster yet.
-func (h *handlers) measure(ctx context.Context, r control.MeasureRequest) (health.Measurement, error) {
+func (h *handlers) measure(ctx context.Context, r control.MeasureRequest) (measure.Measurement, error) {
 	if h.Status().ListAt == nil {
-		return health.Measurement{}, nil
+		return measure.Measurement{}, nil
 	}
 
 	refreshing, done := context.WithTimeout(ctx, refreshWait)
@@ -251,12 +253,12 @@ func (h *handlers) measure(ctx context.Context, r control.MeasureRequest) (healt
 	_, _ = h.follower.Refresh(refreshing) // after an error, the last list stays
 	list, err := h.follower.LastFor(ctx, r.User)
 	if err != nil && !errors.Is(err, remote.ErrNeedsUser) {
-		return health.Measurement{}, remote.Explain(nil, err)
+		return measure.Measurement{}, remote.Explain(nil, err)
 	}
 
 	inspector := h.follower.Inspector(remote.Credentials{})
 	inspector.MetricsURLs, inspector.Endpoints = r.MetricsURLs, h.Status().Endpoints
-	measurement, err := inspector.Measure(ctx, list, r.Duration)
+	measurement, err := measure.Run(ctx, inspector, list, r.Duration)
 	if err != nil { // ctx is done: either the agent is exiting, or the command has ended and gets no answer
 		return measurement, control.ErrExiting
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/proxy/admin"
@@ -58,17 +59,17 @@ func readHealth(response remote.Response, err error) (health admin.Health, _ err
 }
 
 // anyEndpoint returns one of the endpoints in use, or nil.
-func (a *agent) anyEndpoint() *health.AlarmSource {
+func (a *agent) anyEndpoint() *collect.AlarmSource {
 	used := slices.DeleteFunc(a.members.Status().Endpoints, func(e member.Endpoint) bool { return !e.Used })
 	if len(used) == 0 {
 		return nil
 	}
 	chosen := used[rand.N(len(used))]
-	return &health.AlarmSource{URL: chosen.URL, ServerName: member.ByID(a.follower.Last().Members, chosen.MemberID).ServerName}
+	return &collect.AlarmSource{URL: chosen.URL, ServerName: member.ByID(a.follower.Last().Members, chosen.MemberID).ServerName}
 }
 
-// alarm returns the result of health.Inspector.ReadAlarm from the cache. at may be nil.
-func (a *agent) alarm(at *health.AlarmSource, exclude string, maxAge time.Duration) (last health.AlarmReading, isCurrent bool) {
+// alarm returns the result of collect.Inspector.ReadAlarm from the cache. at may be nil.
+func (a *agent) alarm(at *collect.AlarmSource, exclude string, maxAge time.Duration) (last health.AlarmReading, isCurrent bool) {
 	return a.alarms.get(exclude, maxAge, func() (*health.AlarmReading, error) {
 		if at == nil {
 			return nil, errors.New("no endpoint is in use")

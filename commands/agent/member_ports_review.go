@@ -13,6 +13,7 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
 	"etcdops/discover/member"
 	"etcdops/proxy/ports"
 )
@@ -125,7 +126,7 @@ func (a *agent) askMembership(ctx context.Context, entries control.MemberPorts) 
 		return now
 	}
 
-	rows := new(health.Collector).Collect(ctx, sources.Inspector(), now.List, health.DepthStatus).Members
+	rows := new(collect.Collector).Collect(ctx, sources.Inspector(), now.List, health.DepthStatus).Members
 	for _, m := range rows.Answering() {
 		now.answering = append(now.answering, m.ID)
 	}

@@ -8,6 +8,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/maintenance"
 	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
 	"etcdops/discover/member"
 	"etcdops/proxy/admin"
 )
@@ -36,7 +37,7 @@ type timedProbe struct {
 
 // addWrites adds what only the agent knows about writes to the evidence. seen is empty if no proxy is running.
 func (h *handlers) addWrites(e *health.Evidence, began time.Time, seen member.ClusterHistory) {
-	if at := e.Members.HiddenAlarms(); at != nil {
+	if at := collect.HiddenAlarms(e.Members); at != nil {
 		var maxAge time.Duration // an operator who is about to act needs a new answer
 		if e.Depth == health.DepthStatus {
 			maxAge = h.conf.RefreshInterval

@@ -16,6 +16,7 @@ import (
 	"etcdops/commands/maintenance"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
+	"etcdops/discover/health/measure"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/proxy/admin"
@@ -85,7 +86,7 @@ func (c *Client) Call(ctx context.Context, r maintenance.Request) (maintenance.A
 }
 
 // Measure makes the agent read the members' metrics twice, d apart. The user may be empty.
-func (c *Client) Measure(ctx context.Context, user remote.Credentials, d time.Duration, metricsURLs ...string) (*health.Measurement, error) {
+func (c *Client) Measure(ctx context.Context, user remote.Credentials, d time.Duration, metricsURLs ...string) (*measure.Measurement, error) {
 	return MeasureRoute(d).call(ctx, c, MeasureRequest{user, d, metricsURLs})
 }
 

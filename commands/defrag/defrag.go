@@ -18,6 +18,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
 	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"
 )
@@ -42,7 +43,7 @@ type run struct {
 	env       *console.Console
 	progress  console.Progress
 	target    *lookup.Target
-	collector health.Collector
+	collector collect.Collector
 
 	cluster    *cluster // the last reading
 	counted    *cluster // the last reading whose count of heartbeats has proved all links, or nil

@@ -4,7 +4,7 @@
 // health.Judge judges the members. This package adds what only a command knows, and judges this machine's agent.
 // The whole way has five steps:
 //
-//  1. A health.Collector asks the members, and returns evidence: who answered what, and what couldn't be asked. The agent
+//  1. A collect.Collector asks the members, and returns evidence: who answered what, and what couldn't be asked. The agent
 //     adds what its proxy has seen.
 //  2. health.Judge turns the evidence into a verdict: a state, and problems with codes.
 //  3. This package completes the evidence for the judge, and decides whether a check passes.

@@ -17,6 +17,8 @@ import (
 	"etcdops/discover"
 	"etcdops/discover/access"
 	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
+	"etcdops/discover/health/measure"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -53,7 +55,7 @@ func (g *guest) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 	inspector.ThroughProxy = true
 	answer := &Members{
-		Members: collect(ctx, r, inspector, q), Through: g.agent.Describe(ctx),
+		Members: collectMembers(ctx, r, inspector, q), Through: g.agent.Describe(ctx),
 		HasProxy: true, NamedDir: g.agent.NamedDir, Note: prose.Of(unseen("the proxy's own view")),
 		Caller: maintenance.Direct{Access: inspector.Access, List: r.List()},
 	}
@@ -72,7 +74,7 @@ func (g *guest) Measure(ctx context.Context, login remote.Credentials, d time.Du
 	list := r.List()
 	list.Fallbacks = nil // they are the proxy's own URLs
 	m := new(Measurement)
-	m.Measurement, err = inspector.Measure(ctx, list, d)
+	m.Measurement, err = measure.Run(ctx, inspector, list, d)
 	for n := range m.Members {
 		if row := &m.Members[n]; row.NeedsCertificate {
 			row.Reason, m.Hint = "it can't be asked without certificates", AsRoot
@@ -125,7 +127,7 @@ func (g *guest) openURLs() []string {
 	return slices.DeleteFunc(slices.Clone(urls), func(u string) bool { return strings.HasPrefix(u, "unix") })
 }
 
-func (g *guest) resolve(ctx context.Context, login remote.Credentials) (*discover.Resolution, *health.Inspector, error) {
+func (g *guest) resolve(ctx context.Context, login remote.Credentials) (*discover.Resolution, *collect.Inspector, error) {
 	sources, err := loadSources(ctx, g.conf, login)
 	if err != nil {
 		return nil, nil, err

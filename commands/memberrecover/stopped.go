@@ -17,7 +17,7 @@ import (
 	"etcdops/commands/control"
 	"etcdops/commands/platform"
 	"etcdops/discover/datadir"
-	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
 	"etcdops/discover/prose"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
@@ -121,7 +121,7 @@ func (m *stopped) owner(file *platform.Etcd) (owner datadir.Owner, err error) {
 }
 
 // inspector returns how to ask the other members. Without TLS files, it still sees whether they run.
-func (cmd *command) inspector(ctx context.Context, file *platform.Etcd) (*health.Inspector, error) {
+func (cmd *command) inspector(ctx context.Context, file *platform.Etcd) (*collect.Inspector, error) {
 	flags := maps.Clone(cmd.Flags)
 	delete(flags, config.FileFlag)
 	values, err := config.Given{Flags: flags}.WithoutFile()

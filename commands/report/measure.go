@@ -13,13 +13,13 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/commands/console"
-	"etcdops/discover/health"
+	"etcdops/discover/health/measure"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
 
 // MeasurePage returns the screen of "proxy members --measure".
-func MeasurePage(p console.Palette, m *health.Measurement) console.Page {
+func MeasurePage(p console.Palette, m *measure.Measurement) console.Page {
 	var page console.Page
 	table := console.Table{
 		Header: []string{"NAME", "ROLE", "LOG WRITE", "DB COMMIT", "SLOW APPLIES", "LATE HEARTBEATS", "TO PEERS"},
@@ -35,27 +35,27 @@ func MeasurePage(p console.Palette, m *health.Measurement) console.Page {
 		page.Lines = append(page.Lines, strings.Join(table.Rows[len(table.Rows)-1], "\t")+"\n")
 		page.Note(row.Name, row.Reason)
 		if m.Enough && len(m.Findings) == 0 {
-			noteBorderline(&page, row.Name, "log writes", row.LogWrite, health.LogWriteLimit)
-			noteBorderline(&page, row.Name, "database commits", row.DBCommit, health.DBCommitLimit)
+			noteBorderline(&page, row.Name, "log writes", row.LogWrite, measure.LogWriteLimit)
+			noteBorderline(&page, row.Name, "database commits", row.DBCommit, measure.DBCommitLimit)
 		}
 	}
 
 	page.Tables, page.Verdict = []console.Table{table}, measureVerdict(p, m)
-	page.Healthy = len(m.Findings) == 0 && !slices.ContainsFunc(m.Members, func(row health.MeasuredMember) bool { return !row.Measured })
+	page.Healthy = len(m.Findings) == 0 && !slices.ContainsFunc(m.Members, func(row measure.MeasuredMember) bool { return !row.Measured })
 
 	if m.PartialList {
 		page.Note("", "The member list is unconfirmed, because it needs a login. To measure all members, add --user NAME.")
 	}
-	if slices.ContainsFunc(m.Members, func(row health.MeasuredMember) bool { return row.LogWrite != nil || row.DBCommit != nil }) {
+	if slices.ContainsFunc(m.Members, func(row measure.MeasuredMember) bool { return row.LogWrite != nil || row.DBCommit != nil }) {
 		page.Note("", "Disk times are 99th percentiles, which etcd only records as ranges.")
 	}
-	if slices.ContainsFunc(m.Members, func(row health.MeasuredMember) bool {
-		return slices.ContainsFunc(row.ToPeers, func(trip health.Trip) bool { return trip.SinceStart })
+	if slices.ContainsFunc(m.Members, func(row measure.MeasuredMember) bool {
+		return slices.ContainsFunc(row.ToPeers, func(trip measure.Trip) bool { return trip.SinceStart })
 	}) {
 		page.Note("", "TO PEERS has averages since etcd's start. For current times, measure for 1m.")
 	}
 	if !m.Enough && len(m.Findings) > 0 {
-		page.Note("", fmt.Sprintf("Can't judge disks that aren't very slow: %s, but %d are needed.", writesIn(m), health.EnoughWrites))
+		page.Note("", fmt.Sprintf("Can't judge disks that aren't very slow: %s, but %d are needed.", writesIn(m), measure.EnoughWrites))
 	}
 
 	adviseOnFindings(&page, m)
@@ -63,7 +63,7 @@ func MeasurePage(p console.Palette, m *health.Measurement) console.Page {
 }
 
 // measureVerdict returns a line for each finding, or a line that says why there are no findings.
-func measureVerdict(p console.Palette, m *health.Measurement) console.Text {
+func measureVerdict(p console.Palette, m *measure.Measurement) console.Text {
 	var lines []console.Text
 	var missing []string
 	for _, f := range m.Findings {
@@ -75,15 +75,15 @@ func measureVerdict(p console.Palette, m *health.Measurement) console.Text {
 		if !row.Measured {
 			missing = append(missing, row.Name)
 		}
-		for _, l := range []*health.Latency{row.LogWrite, row.DBCommit} {
-			isSure = isSure && (l == nil || l.State == health.LatencyOK)
+		for _, l := range []*measure.Latency{row.LogWrite, row.DBCommit} {
+			isSure = isSure && (l == nil || l.State == measure.LatencyOK)
 		}
 	}
 
 	switch {
 	case len(lines) > 0: // the findings are the verdict
 	case !m.Enough:
-		lines = append(lines, p.Warn.Sprintf("Can't judge the disks: %s, but %d are needed.", writesIn(m), health.EnoughWrites))
+		lines = append(lines, p.Warn.Sprintf("Can't judge the disks: %s, but %d are needed.", writesIn(m), measure.EnoughWrites))
 	case !isSure:
 		lines = append(lines, p.Warn.Sprintf("No member was clearly slow during %s.", writesIn(m)))
 	case len(missing) > 0:
@@ -97,53 +97,53 @@ func measureVerdict(p console.Palette, m *health.Measurement) console.Text {
 	return console.JoinLines(lines...)
 }
 
-func writesIn(m *health.Measurement) string {
+func writesIn(m *measure.Measurement) string {
 	return fmt.Sprintf("%s in %s", console.Counted(int64(m.Writes), "write"), TypedDuration(time.Duration(m.Seconds*float64(time.Second))))
 }
 
 // findingText says what is slow, and how slow.
-func findingText(m *health.Measurement, f health.Finding) string {
+func findingText(m *measure.Measurement, f measure.Finding) string {
 	row := measuredRow(m, f.Members[0])
 	switch f.Problem {
-	case health.SlowDisk:
-		l, operation, limit := row.LogWrite, "log write", health.LogWriteLimit
+	case measure.SlowDisk:
+		l, operation, limit := row.LogWrite, "log write", measure.LogWriteLimit
 		if !l.IsSlow() {
-			l, operation, limit = row.DBCommit, "commit", health.DBCommitLimit
+			l, operation, limit = row.DBCommit, "commit", measure.DBCommitLimit
 		}
 		return fmt.Sprintf("%s has a slow disk: %s of %s took over %s; etcd needs %s.",
 			row.Name, humanize.Comma(int64(l.Slow)), console.Counted(int64(l.Count), operation), timeRange(l.Over, l.Over), timeRange(limit, limit))
-	case health.Stalled:
+	case measure.Stalled:
 		return fmt.Sprintf("%s has stalled: it stored none of the cluster's %s.", row.Name, writesIn(m))
-	case health.SlowNetwork:
+	case measure.SlowNetwork:
 		return fmt.Sprintf("%s has a slow network: a round trip from the others takes about %s or more.", row.Name, timeRange(f.RoundTrip, f.RoundTrip))
-	case health.SlowLinks:
+	case measure.SlowLinks:
 		return fmt.Sprintf("The network between %s is slow: round trips take about %s or more.", english.WordSeries(f.Members, "and"), timeRange(f.RoundTrip, f.RoundTrip))
 	}
 	return fmt.Sprintf("%s is overloaded: %s and %s.", row.Name, console.Counted(int64(*row.SlowApplies), "slow apply"), console.Counted(int64(*row.LateHeartbeats), "late heartbeat"))
 }
 
-func measuredRow(m *health.Measurement, name string) health.MeasuredMember {
-	return m.Members[slices.IndexFunc(m.Members, func(row health.MeasuredMember) bool { return row.Name == name })]
+func measuredRow(m *measure.Measurement, name string) measure.MeasuredMember {
+	return m.Members[slices.IndexFunc(m.Members, func(row measure.MeasuredMember) bool { return row.Name == name })]
 }
 
 // noteBorderline explains a time that is neither fine nor called slow.
-func noteBorderline(page *console.Page, name, operations string, l *health.Latency, limit member.Milliseconds) {
+func noteBorderline(page *console.Page, name, operations string, l *measure.Latency, limit member.Milliseconds) {
 	switch {
 	case l == nil: // nothing was measured, so there is no time to explain
-	case l.State == health.LatencyNear:
+	case l.State == measure.LatencyNear:
 		page.Note(name, fmt.Sprintf("%s may be just below or above the limit of %s", operations, timeRange(limit, limit)))
-	case l.State == health.LatencyUnknown:
+	case l.State == measure.LatencyUnknown:
 		page.Note(name, fmt.Sprintf("too few %s were slow to be sure: measure for longer", operations))
 	}
 }
 
 // adviseOnFindings says what to check on which machine. Members with the same problem share the advice.
-func adviseOnFindings(page *console.Page, m *health.Measurement) {
+func adviseOnFindings(page *console.Page, m *measure.Measurement) {
 	vmstat := console.Quote("vmstat", "1", "5")
 	for _, a := range []struct{ problem, text string }{
-		{health.SlowDisk, "On %s, stop other programs that use etcd's disk, or give etcd a faster disk. To see the load on the disks (columns bo and wa):"},
-		{health.Stalled, "On %s, read etcd's log: its disk may hang, or it may be cut off from its peers. To see if processes wait for a disk (columns b and wa):"},
-		{health.Overloaded, `On %s, look for large requests in etcd's log ("took too long"), and for a lack of CPU or memory (columns id, st and si):`},
+		{measure.SlowDisk, "On %s, stop other programs that use etcd's disk, or give etcd a faster disk. To see the load on the disks (columns bo and wa):"},
+		{measure.Stalled, "On %s, read etcd's log: its disk may hang, or it may be cut off from its peers. To see if processes wait for a disk (columns b and wa):"},
+		{measure.Overloaded, `On %s, look for large requests in etcd's log ("took too long"), and for a lack of CPU or memory (columns id, st and si):`},
 	} {
 		var machines []string
 		for _, f := range m.Findings {
@@ -156,7 +156,7 @@ func adviseOnFindings(page *console.Page, m *health.Measurement) {
 		}
 	}
 	for _, f := range m.Findings {
-		if f.Problem == health.SlowNetwork || f.Problem == health.SlowLinks {
+		if f.Problem == measure.SlowNetwork || f.Problem == measure.SlowLinks {
 			adviseOnNetwork(page, m, f)
 		}
 	}
@@ -166,7 +166,7 @@ func adviseOnFindings(page *console.Page, m *health.Measurement) {
 }
 
 // adviseOnNetwork names the two ends of a slow round trip.
-func adviseOnNetwork(page *console.Page, m *health.Measurement, f health.Finding) {
+func adviseOnNetwork(page *console.Page, m *measure.Measurement, f measure.Finding) {
 	for _, from := range m.Members {
 		for _, trip := range from.ToPeers {
 			if trip.Time != f.RoundTrip || !slices.Contains(f.Members, trip.To) {
@@ -180,14 +180,14 @@ func adviseOnNetwork(page *console.Page, m *health.Measurement, f health.Finding
 	}
 }
 
-func machineName(row health.MeasuredMember) string {
+func machineName(row measure.MeasuredMember) string {
 	if row.Host == "" {
 		return "the machine of " + row.Name
 	}
 	return row.Host
 }
 
-func latencyCell(p console.Palette, l *health.Latency) console.Text {
+func latencyCell(p console.Palette, l *measure.Latency) console.Text {
 	if l == nil {
 		return ""
 	}
@@ -196,20 +196,20 @@ func latencyCell(p console.Palette, l *health.Latency) console.Text {
 		text = "over " + timeRange(l.Over, l.Over)
 	}
 	switch l.State {
-	case health.LatencyOK:
+	case measure.LatencyOK:
 		return console.Escape(text)
-	case health.LatencySlow:
+	case measure.LatencySlow:
 		return p.Bad.Sprint(text)
 	}
 	return p.Warn.Sprint(text)
 }
 
 // tripsCell returns the times to the nearest and the farthest peer.
-func tripsCell(trips []health.Trip) string {
+func tripsCell(trips []measure.Trip) string {
 	if len(trips) == 0 {
 		return ""
 	}
-	byTime := func(a, b health.Trip) int { return cmp.Compare(a.Time, b.Time) }
+	byTime := func(a, b measure.Trip) int { return cmp.Compare(a.Time, b.Time) }
 	return timeRange(slices.MinFunc(trips, byTime).Time, slices.MaxFunc(trips, byTime).Time)
 }
 
@@ -220,7 +220,7 @@ func countCell(count *int) string {
 	return humanize.Comma(int64(*count))
 }
 
-func operations(l *health.Latency) int { return cmp.Or(l, &health.Latency{}).Count }
+func operations(l *measure.Latency) int { return cmp.Or(l, &measure.Latency{}).Count }
 
 // timeRange returns a text such as "2-4 ms" or "0.5-1 s". If both ends read the same, it has one
 // number. Numbers are rounded down, so "over" and "or more" stay true.

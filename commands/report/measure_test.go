@@ -11,6 +11,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover/health"
+	"etcdops/discover/health/measure"
 	"etcdops/discover/member"
 	"etcdops/scripts/testkit/screentest"
 )
@@ -20,17 +21,17 @@ func milliseconds(n float64) member.Milliseconds {
 }
 
 // fineMeasurement returns the measurement of three fast members.
-func fineMeasurement() *health.Measurement {
-	m := &health.Measurement{Seconds: 10, Writes: 1204, Enough: true}
+func fineMeasurement() *measure.Measurement {
+	m := &measure.Measurement{Seconds: 10, Writes: 1204, Enough: true}
 	for n := 1; n <= 3; n++ {
-		row := health.MeasuredMember{
+		row := measure.MeasuredMember{
 			Name: fmt.Sprint("m", n), Host: fmt.Sprint("10.0.0.", n), Role: health.RoleVoter, Leader: n == 1, Measured: true,
-			LogWrite:    &health.Latency{Over: milliseconds(2), UpTo: milliseconds(4), Count: 1100, Slow: 80, State: health.LatencyOK},
-			DBCommit:    &health.Latency{Over: milliseconds(4), UpTo: milliseconds(8), Count: 98, Slow: 9, State: health.LatencyOK},
+			LogWrite:    &measure.Latency{Over: milliseconds(2), UpTo: milliseconds(4), Count: 1100, Slow: 80, State: measure.LatencyOK},
+			DBCommit:    &measure.Latency{Over: milliseconds(4), UpTo: milliseconds(8), Count: 98, Slow: 9, State: measure.LatencyOK},
 			SlowApplies: new(0), LateHeartbeats: new(0),
 		}
 		for _, to := range []int{n%3 + 1, (n+1)%3 + 1} {
-			row.ToPeers = append(row.ToPeers, health.Trip{To: fmt.Sprint("m", to), Time: milliseconds(0.45)})
+			row.ToPeers = append(row.ToPeers, measure.Trip{To: fmt.Sprint("m", to), Time: milliseconds(0.45)})
 		}
 		m.Members = append(m.Members, row)
 	}
@@ -39,59 +40,59 @@ func fineMeasurement() *health.Measurement {
 
 // TestMeasureScreens compares the screens at 80 columns with testdata/screens, as TestScreens does.
 func TestMeasureScreens(t *testing.T) {
-	found := func(m *health.Measurement, problem string, roundTrip float64, names ...string) {
-		m.Findings = append(m.Findings, health.Finding{Problem: problem, Members: names, RoundTrip: milliseconds(roundTrip)})
+	found := func(m *measure.Measurement, problem string, roundTrip float64, names ...string) {
+		m.Findings = append(m.Findings, measure.Finding{Problem: problem, Members: names, RoundTrip: milliseconds(roundTrip)})
 	}
-	slow := func(over float64, slow, count int) *health.Latency {
-		return &health.Latency{Over: milliseconds(over), UpTo: milliseconds(2 * over), Count: count, Slow: slow, State: health.LatencySlow}
+	slow := func(over float64, slow, count int) *measure.Latency {
+		return &measure.Latency{Over: milliseconds(over), UpTo: milliseconds(2 * over), Count: count, Slow: slow, State: measure.LatencySlow}
 	}
 	var screens strings.Builder
 	for _, tc := range []struct {
 		name   string
-		change func(m *health.Measurement, rows []health.MeasuredMember)
+		change func(m *measure.Measurement, rows []measure.MeasuredMember)
 	}{
-		{"fine", func(*health.Measurement, []health.MeasuredMember) {}},
-		{"idle", func(m *health.Measurement, rows []health.MeasuredMember) {
+		{"fine", func(*measure.Measurement, []measure.MeasuredMember) {}},
+		{"idle", func(m *measure.Measurement, rows []measure.MeasuredMember) {
 			m.Writes, m.Enough = 0, false
 			for n := range rows {
 				rows[n].LogWrite, rows[n].DBCommit, rows[n].ToPeers[0].SinceStart = nil, nil, true
 			}
 		}},
-		{"near the limits", func(_ *health.Measurement, rows []health.MeasuredMember) {
+		{"near the limits", func(_ *measure.Measurement, rows []measure.MeasuredMember) {
 			rows[0].LogWrite, rows[1].DBCommit = slow(8, 30, 1100), slow(32, 1, 98)
-			rows[0].LogWrite.State, rows[1].DBCommit.State = health.LatencyNear, health.LatencyUnknown
+			rows[0].LogWrite.State, rows[1].DBCommit.State = measure.LatencyNear, measure.LatencyUnknown
 		}},
-		{"one member down", func(_ *health.Measurement, rows []health.MeasuredMember) {
-			rows[2] = health.MeasuredMember{Name: "m3", Role: health.RoleVoter, Reason: "connection refused"}
+		{"one member down", func(_ *measure.Measurement, rows []measure.MeasuredMember) {
+			rows[2] = measure.MeasuredMember{Name: "m3", Role: health.RoleVoter, Reason: "connection refused"}
 		}},
-		{"two slow disks", func(m *health.Measurement, rows []health.MeasuredMember) {
+		{"two slow disks", func(m *measure.Measurement, rows []measure.MeasuredMember) {
 			rows[2].LogWrite, rows[2].DBCommit, rows[2].SlowApplies = slow(128, 61, 70), slow(512, 9, 12), new(41)
 			rows[1].DBCommit = slow(64, 5, 98)
-			found(m, health.SlowDisk, 0, "m3")
-			found(m, health.SlowDisk, 0, "m2")
+			found(m, measure.SlowDisk, 0, "m3")
+			found(m, measure.SlowDisk, 0, "m2")
 		}},
-		{"a very slow disk, and few writes", func(m *health.Measurement, rows []health.MeasuredMember) {
+		{"a very slow disk, and few writes", func(m *measure.Measurement, rows []measure.MeasuredMember) {
 			m.Writes, m.Enough, rows[0].LogWrite, rows[0].Host = 2, false, slow(8192, 1, 1), ""
 			rows[0].LogWrite.UpTo = 0
-			found(m, health.SlowDisk, 0, "m1")
+			found(m, measure.SlowDisk, 0, "m1")
 		}},
-		{"stalled", func(m *health.Measurement, rows []health.MeasuredMember) {
+		{"stalled", func(m *measure.Measurement, rows []measure.MeasuredMember) {
 			rows[2].LogWrite, rows[2].DBCommit = nil, nil
-			found(m, health.Stalled, 0, "m3")
+			found(m, measure.Stalled, 0, "m3")
 		}},
-		{"a slow network, with IPv6", func(m *health.Measurement, rows []health.MeasuredMember) {
+		{"a slow network, with IPv6", func(m *measure.Measurement, rows []measure.MeasuredMember) {
 			rows[0].ToPeers[1].Time, rows[1].ToPeers[0].Time = milliseconds(120), milliseconds(131)
 			rows[2].ToPeers[0].Time, rows[2].ToPeers[1].Time = milliseconds(122), milliseconds(130)
 			rows[0].Host, rows[2].Host = "2001:db8:85a3:1234:5678:8a2e:370:7331", "2001:db8:85a3:1234:5678:8a2e:370:7333"
-			found(m, health.SlowNetwork, 120, "m3")
+			found(m, measure.SlowNetwork, 120, "m3")
 		}},
-		{"a slow link", func(m *health.Measurement, rows []health.MeasuredMember) {
+		{"a slow link", func(m *measure.Measurement, rows []measure.MeasuredMember) {
 			rows[0].ToPeers[0].Time, rows[1].ToPeers[1].Time = milliseconds(75), milliseconds(71)
-			found(m, health.SlowLinks, 71, "m1", "m2")
+			found(m, measure.SlowLinks, 71, "m1", "m2")
 		}},
-		{"overloaded", func(m *health.Measurement, rows []health.MeasuredMember) {
+		{"overloaded", func(m *measure.Measurement, rows []measure.MeasuredMember) {
 			rows[0].SlowApplies, rows[0].LateHeartbeats = new(1041), new(6)
-			found(m, health.Overloaded, 0, "m1")
+			found(m, measure.Overloaded, 0, "m1")
 		}},
 	} {
 		m := fineMeasurement()

@@ -1,12 +1,12 @@
-// Package health diagnoses a cluster, in two halves.
+// Package health says what is wrong with a cluster. It does no I/O, and doesn't read the clock.
 //
-// [Collector.Collect] asks the members, and returns [Evidence]: plain data about who answered what, which links
-// are up in which direction, and when certificates end. [Judge] turns that into a [Verdict], without any I/O.
-// All commands and the checks before a promotion or demotion use it, and decide nothing themselves.
+// Call [Judge]. It takes the [Evidence] that package collect has gathered: plain data about who answered what, which
+// links are up in which direction, and when certificates end. It returns a [Verdict]. All commands and the checks before
+// a promotion or demotion use that, and decide nothing themselves.
 //
 // judge.go says what is wrong with a member and with the cluster, and stop.go whether the cluster could go on
-// without a member. restart.go adds the rules of --may-stop, and words*.go have the sentences. [Inspector.Measure]
-// finds slow disks and networks.
+// without a member. restart.go adds the rules of --may-stop, and words*.go have the sentences. Package plan puts the
+// remedies in order.
 package health
 
 import (
@@ -34,7 +34,7 @@ type Evidence struct {
 	IsChosen bool             `json:"cluster_chosen,omitempty"` // see member.List
 	StrayOf  member.ClusterID `json:"stray_of,omitempty"`       // see member.List
 
-	Foreign []member.Foreign `json:"other_clusters,omitempty"`  // see Inspector.AddForeign
+	Foreign []member.Foreign `json:"other_clusters,omitempty"`  // see collect.Inspector.AddForeign
 	Earlier []member.Member  `json:"earlier_members,omitempty"` // the oldest list in member.List.Earlier
 
 	// Recovering is the name of this machine's member while "member recover" works on it, or "".
@@ -68,6 +68,12 @@ type Evidence struct {
 	OnlyRemoved  *member.OnlyRemovedError  `json:"only_removed,omitempty"`
 }
 
+// AlarmReading is what one member has said about the cluster's alarms.
+type AlarmReading struct {
+	Kind string    `json:"kind,omitempty"` // remote.AlarmNoSpace, remote.AlarmCorrupt, or "" if there is no alarm
+	At   time.Time `json:"at"`             // when the member was asked
+}
+
 // Own is the member that the proxy on this machine has become.
 type Own struct {
 	ID         member.MemberID `json:"id"`
@@ -95,7 +101,7 @@ const (
 	// machines may poll at this depth. A link that is down at this depth may work.
 	DepthStatus Depth = "glance"
 	// DepthLinks also gets the links and peer certificates of all members, unless they were read within five seconds.
-	// The Collector uses DepthHeartbeats instead if etcd reports a link between serving members as down, and while it
+	// The collector uses DepthHeartbeats instead if etcd reports a link between serving members as down, and while it
 	// knows of a link that only that depth finds dead.
 	DepthLinks Depth = "look"
 	// DepthFreshLinks is like DepthLinks, but always reads the links, because scripts act on the result.
@@ -204,9 +210,10 @@ type Row struct {
 	WasFork              bool             `json:"was_fork,omitempty"`               // it doesn't serve, and was a fork when it last answered
 	OtherMembers         []member.Member  `json:"-"`                                // the member list at that peer port; nil if a proxy was asked
 
-	serverName    string // the name that the certificate at AnsweredAt must have; "" = the host
-	metricsURL    string // one of Inspector.MetricsURLs, if the member is read there
-	laterRevision int64  // the revision in a response after the status; 0 = unknown
-	readTerm      uint64 // the raft term in which the member has served the read
-	failedTLS     bool   // whether the member is unreachable because of a TLS error
+	// Only package collect uses the rest, between its requests.
+	ServerName    string `json:"-"` // the name that the certificate at AnsweredAt must have; "" = the host
+	MetricsURL    string `json:"-"` // one of collect.Inspector.MetricsURLs, if the member is read there
+	LaterRevision int64  `json:"-"` // the revision in a response after the status; 0 = unknown
+	ReadTerm      uint64 `json:"-"` // the raft term in which the member has served the read
+	FailedTLS     bool   `json:"-"` // whether the member is unreachable because of a TLS error
 }

@@ -125,7 +125,7 @@ func (v *Verdict) certificateFlaw(m *Row) flaw {
 
 // link returns the state of one member's link to another, or "" if there is no evidence.
 func (v *Verdict) link(from, to *Row) string {
-	if state := from.link(to.ID); state != "" || to.PeerLink != LinkDown {
+	if state := from.LinkTo(to.ID); state != "" || to.PeerLink != LinkDown {
 		return state
 	}
 	return LinkDown // what keeps the leader out probably keeps the others out, too
@@ -153,7 +153,7 @@ func (v *Verdict) findWhoAnswersInstead() {
 // findHalves sets Halves if members with this cluster ID follow different leaders, and all of them serve.
 func (v *Verdict) findHalves() {
 	ours := v.Members.Voters().Where(func(m *Row) bool { return !v.isInOtherHalf(m) && m.Status != member.Unknown })
-	v.Halves = ours.byLeader()
+	v.Halves = ours.ByLeader()
 	if len(v.Halves) < 2 {
 		v.Halves = []Rows{ours}
 	}

@@ -29,9 +29,8 @@ func evidenceOf(t *testing.T, description string) Evidence {
 	}
 	for n := range e.Members {
 		m := &e.Members[n]
-		m.Links = unconfirmedLinks(m, e.Members)
-		for k := range m.Links {
-			m.Links[k].State = LinkUp
+		for _, to := range e.Members.Without(*m) {
+			m.Links = append(m.Links, Link{to.ID, LinkUp})
 		}
 	}
 	for _, part := range parts[1:] {
@@ -55,14 +54,17 @@ func change(t *testing.T, e *Evidence, m *Row, what string, others []string) {
 			m.Name, m.Status, m.Problem = what, member.Unstarted, ""
 		}
 	case "leaderless":
-		m.Status, m.Serves, m.Leader, m.LeaderID, m.Problem, m.Reason = member.Unhealthy, false, false, 0, NoLeader, noLeader
+		m.Status, m.Serves, m.Leader, m.LeaderID, m.Problem, m.Reason = member.Unhealthy, false, false, 0, NoLeader, WhyNoLeader
 	case "follows":
 		m.LeaderID, m.Leader = id(others[0]), id(others[0]) == m.ID
 	case LinkDown, LinkSilent, LinkUnconfirmed:
 		for _, other := range others {
 			m.Links[slices.IndexFunc(m.Links, func(l Link) bool { return l.To == id(other) })].State = what
-			if m.Leader {
-				e.Members.ByID(id(other)).setPeerLink(what, "")
+			if to := e.Members.ByID(id(other)); m.Leader {
+				to.PeerLink = LinkUnconfirmed
+				if what == LinkDown {
+					to.PeerLink = LinkDown
+				}
 			}
 		}
 	case "untested":

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/bits"
 	"math/rand/v2"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"time"
@@ -21,6 +22,11 @@ type world struct {
 	hidesLinks, hidesCertificate uint
 	unsure, deaf                 uint // these show their dead links as unconfirmed, or several links as silent
 	isFull                       bool
+}
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(1000) // the random clusters make much garbage, and the live heap is small
+	m.Run()
 }
 
 func has(set uint, n int) bool { return set>>n&1 == 1 }

@@ -8,7 +8,7 @@ import (
 )
 
 // Observation is what a member's peer port and the members' metrics have shown about it. That is expensive to find
-// out, so the Collector reuses it as a whole.
+// out, so the collector reuses it as a whole.
 type Observation struct {
 	// PeerAnswers means that it doesn't answer at a client URL, but at its peer port, and not as a member of another cluster.
 	PeerAnswers     bool         `json:"peer_answers,omitempty"`
@@ -43,8 +43,9 @@ type Observation struct {
 
 	CompactRevision int64 `json:"compact_revision,omitempty"` // see remote.Metrics.CompactRevision
 
-	isPeerAsked bool // readPeerCertificates has asked its peer port
-	hidesLoss   bool // it reports a link as up that its heartbeats have shown to be dead
+	// Only package collect uses the rest, between its requests.
+	IsPeerAsked bool `json:"-"` // its peer port was asked for the certificate
+	HidesLoss   bool `json:"-"` // it reports a link as up that its heartbeats have shown to be dead
 }
 
 // Link is a member's connection to the peer URL of another member.

@@ -1,16 +1,5 @@
 package health
 
-import (
-	"errors"
-	"net"
-	"net/http"
-	"syscall"
-	"time"
-
-	"etcdops/discover/dial"
-	"etcdops/discover/remote"
-)
-
 // Problem is something that is wrong with the cluster, or will be.
 type Problem struct {
 	Code    Code     `json:"code"`
@@ -88,38 +77,3 @@ const (
 	LinksUnknown Code = "links_unknown"     // it may lead, and nothing shows that these voters reach each other
 	Forced       Code = "force_new_cluster" // see Row.ForcedBy
 )
-
-// connectionProblem returns the problem of a member that can't be asked because of err, or "".
-func connectionProblem(err error) Code {
-	switch {
-	case err == nil: // without an error, there is no problem
-	case errors.As(err, new(*net.DNSError)):
-		return NoAddress
-	case remote.RefusesOurCertificate(err):
-		return OurCertificate
-	case remote.HasBadCertificate(err):
-		return ItsCertificate
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return Stopped
-	case errors.Is(err, remote.ErrNoConnection), errors.Is(err, dial.ErrNotNear), errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
-		return NoConnection
-	case errors.Is(err, remote.ErrNoResponse), errors.Is(err, remote.ErrNoHandshake):
-		return Hangs
-	}
-	return ""
-}
-
-// clockTolerance is the difference at which etcd warns about another member's clock
-// (server/etcdserver/api/rafthttp/probing_status.go).
-const clockTolerance = time.Second
-
-// clockOffset returns how many seconds a member's clock is ahead of ours, from the Date of a response that
-// was made between two of our times. It returns 0 unless the difference is certainly above clockTolerance.
-func clockOffset(header http.Header, asked, answered time.Time) int64 {
-	earliest, err := http.ParseTime(header.Get("Date"))
-	latest := earliest.Add(time.Second) // Date has no fractions
-	if err != nil || (earliest.Sub(answered) <= clockTolerance && asked.Sub(latest) <= clockTolerance) {
-		return 0
-	}
-	return earliest.Unix() - answered.Unix()
-}

@@ -48,6 +48,6 @@ func (v *Verdict) PossibleLeaders() Rows {
 // isProvenLink reports whether nothing speaks against the link between two members, and heartbeats have arrived on it.
 // One direction is enough, because the member that can connect both sends and receives on its own connections.
 func (v *Verdict) isProvenLink(a, b *Row) bool {
-	hears := func(m, sender *Row) bool { return m.link(sender.ID) == LinkUp && !m.Uncounted && !m.Ambiguous }
+	hears := func(m, sender *Row) bool { return m.LinkTo(sender.ID) == LinkUp && !m.Uncounted && !m.Ambiguous }
 	return v.evidence.Depth == DepthHeartbeats && v.IsLinked(a, b) && (hears(a, b) || hears(b, a))
 }

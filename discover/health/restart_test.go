@@ -1,11 +1,8 @@
 package health
 
 import (
-	"fmt"
-	"math/rand/v2"
 	"strings"
 	"testing"
-	"testing/synctest"
 )
 
 func TestMayRestart(t *testing.T) {
@@ -48,32 +45,6 @@ func TestMayRestart(t *testing.T) {
 		}
 		if strings.Join(got, " ") != want {
 			t.Errorf("%s: got %v, want %s", description, got, want)
-		}
-	}
-}
-
-// The leader may not stop if another link's heartbeats hide that the followers' link is dead.
-func TestLeaderBesideBorrowedHeartbeats(t *testing.T) {
-	three, apart := []string{"3.7", "3.7", "3.7"}, []string{"23", "32"}
-	for name, cluster := range map[string]func() *beatingCluster{
-		"an unlisted member's": func() *beatingCluster {
-			return &beatingCluster{versions: append(three, "3.7"), silent: apart, unlisted: 4}
-		},
-		"those of a link that etcd reports as lost": func() *beatingCluster {
-			return &beatingCluster{versions: three, silent: apart, stuck: []string{"21", "31"}}
-		},
-	} {
-		for seed := range uint64(5) {
-			t.Run(fmt.Sprint(name, seed), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) {
-					rows := cluster().start(t, rand.New(rand.NewPCG(seed, 0)))
-					new(Inspector).readLinks(t.Context(), rows, true, false)
-					v := Judge(Evidence{Depth: DepthHeartbeats, Members: rows})
-					if stop := v.MayRestart(rows[0]); stop.Code != LinksUnknown {
-						t.Errorf("%+v; not up: %s", stop, notUp(rows))
-					}
-				})
-			})
 		}
 	}
 }

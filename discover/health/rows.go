@@ -80,8 +80,8 @@ func (rs Rows) LeaderLast() Rows {
 	return append(rs.Without(leaders...), leaders...)
 }
 
-// byLeader returns a group for each leader that serving voters name, the largest first.
-func (rs Rows) byLeader() (groups []Rows) {
+// ByLeader returns a group for each leader that serving voters name, the largest first.
+func (rs Rows) ByLeader() (groups []Rows) {
 	rest := rs.Voters().Serving().Where(func(m *Row) bool { return m.LeaderID != 0 })
 	for len(rest) > 0 {
 		group := rest.Where(func(m *Row) bool { return m.LeaderID == rest[0].LeaderID })
@@ -166,7 +166,7 @@ func (r *Row) ReachablePeerURL() string {
 		return ""
 	}
 	scheme := "http"
-	if len(securePeerURLs(r.PeerURLs)) > 0 {
+	if len(member.SecureURLs(r.PeerURLs)) > 0 {
 		scheme = "https"
 	}
 	host, _ := member.HostPort([]string{r.AnsweredAt})
@@ -180,11 +180,8 @@ func (r *Row) is(other Row) bool {
 	return r.ID == other.ID && r.Name == other.Name && slices.Equal(r.ClientURLs, other.ClientURLs)
 }
 
-// knownID returns the member's ID, which is in its answers even if auth hides the member list.
-func (r *Row) knownID() member.MemberID { return cmp.Or(r.ID, r.AnsweredBy) }
-
-// link returns the state of the member's link to another one, or "" if it is unknown.
-func (r *Row) link(to member.MemberID) string {
+// LinkTo returns the state of the member's link to another one, or "" if it is unknown.
+func (r *Row) LinkTo(to member.MemberID) string {
 	if n := slices.IndexFunc(r.Links, func(l Link) bool { return l.To == to }); n >= 0 {
 		return r.Links[n].State
 	}

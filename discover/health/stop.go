@@ -130,7 +130,7 @@ func (v *Verdict) allowsChange(p Problem, old *Row) bool {
 		// One of the receiver's links is dead. If the old member doesn't hear the receiver either, the dead link is
 		// between these two, and the removal ends it.
 		receiver := &p.Members[0]
-		return old != nil && receiver.link(old.ID) == LinkSilent && old.link(receiver.ID) != LinkUp
+		return old != nil && receiver.LinkTo(old.ID) == LinkSilent && old.LinkTo(receiver.ID) != LinkUp
 	default:
 		return false
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // Timeline knows since when the cluster's problems have lasted. It combines the results of the
-// Collector, called polls here, with what the proxy has seen between them. The zero value
+// collector, called polls here, with what the proxy has seen between them. The zero value
 // is ready for concurrent use.
 type Timeline struct {
 	mu      sync.Mutex
@@ -121,4 +121,15 @@ func extend(old, more member.History) member.History {
 		merged.Good, merged.FirstBad = old.Good, old.FirstBad
 	}
 	return merged
+}
+
+// history returns what a reading, which may be nil, says about whether the cluster is free of alarms.
+func (r *AlarmReading) history() member.History {
+	switch {
+	case r == nil:
+		return member.History{}
+	case r.Kind == "":
+		return member.History{Good: r.At}
+	}
+	return member.History{FirstBad: r.At, LastBad: r.At}
 }

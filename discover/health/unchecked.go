@@ -64,7 +64,7 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 			add(NotListened, read)
 		}
 		add(PeerPortClosed, members.Where(func(m *Row) bool {
-			return len(v.Members) > 1 && m.PeerCertificate == nil && !m.PeerNoTLS && len(securePeerURLs(m.PeerURLs)) > 0
+			return len(v.Members) > 1 && m.PeerCertificate == nil && !m.PeerNoTLS && len(member.SecureURLs(m.PeerURLs)) > 0
 		}))
 		add(PeerTrust, members.Where(v.hasUnverifiedPeerCert))
 	}

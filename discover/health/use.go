@@ -7,7 +7,7 @@ import (
 	"etcdops/discover/prose"
 )
 
-// AddUse replaces Used, Why and Failing with what a running proxy reports. The Collector only derives them from the
+// AddUse replaces Used, Why and Failing with what a running proxy reports. The collector only derives them from the
 // member list.
 func (e *Evidence) AddUse(endpoints []member.Endpoint) {
 	for n := range e.Members {

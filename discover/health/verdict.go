@@ -85,9 +85,9 @@ func (v *Verdict) MayRun(m *Row) bool {
 	}
 
 	// A follower's link may stay up for minutes after a machine has died, so it only counts if the leader, which knows
-	// better, can't be asked. markHiddenLeader has set Heard for such a leader.
+	// better, can't be asked. The collector has set Heard for such a leader.
 	isLeaderHidden := v.Members.Leader() == nil && slices.ContainsFunc(v.Members, func(other Row) bool { return other.Heard })
-	isLinked := slices.ContainsFunc(v.Members.Serving(), func(other Row) bool { return other.link(m.ID) == LinkUp })
+	isLinked := slices.ContainsFunc(v.Members.Serving(), func(other Row) bool { return other.LinkTo(m.ID) == LinkUp })
 	return isLeaderHidden && isLinked
 }
 

@@ -227,7 +227,7 @@ func (v *Verdict) explain() {
 		case m.LocalURL && m.Runs():
 			m.Reason = "it runs, but its --advertise-client-urls only work on its own machine"
 		case m.Problem == NoLeader && len(v.Members.Voters().Serving()) > 0:
-			m.Reason = noLeader + ", but others have one: it has just started, or can't reach their peer URLs"
+			m.Reason = WhyNoLeader + ", but others have one: it has just started, or can't reach their peer URLs"
 		}
 	}
 }

@@ -104,7 +104,7 @@ func (v *Verdict) describeLink(from, to *Row) string {
 	switch {
 	case v.link(to, from) == LinkDown:
 		return Rows{*from, *to}.sorted().Names("and") + " can't reach each other"
-	case to.PeerLink == LinkDown && (from.Leader || from.link(to.ID) == ""):
+	case to.PeerLink == LinkDown && (from.Leader || from.LinkTo(to.ID) == ""):
 		return v.describeMembersWith(CutOff, Rows{*to}, to.Name)
 	}
 	return from.Name + " can't reach " + to.Name

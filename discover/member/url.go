@@ -62,6 +62,14 @@ func UsesTLS(raw string) bool {
 	return strings.EqualFold(scheme, "https") || strings.EqualFold(scheme, "unixs")
 }
 
+// SecureURLs returns the URLs that use TLS.
+func SecureURLs(urls []string) []string {
+	return slices.DeleteFunc(slices.Clone(urls), func(raw string) bool {
+		u, err := ParseURL(raw)
+		return err != nil || !IsSecure(u)
+	})
+}
+
 // These explain why OwnURLs leaves out a URL.
 const (
 	WhyShared = "several members advertise this URL, so their own URLs are used"

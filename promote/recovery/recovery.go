@@ -21,7 +21,7 @@ import (
 	"time"
 
 	"etcdops/discover/datadir"
-	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
 	"etcdops/promote/etcd"
 	"etcdops/promote/recovery/storage"
 )
@@ -32,7 +32,7 @@ type Recovery struct {
 	Shown         string // DataDir for people: see datadir.BecomeOwner
 	Etcd          string // see etcd.Find
 	IsOwnEtcd     bool   // the member is known to run with that program
-	Inspector     *health.Inspector
+	Inspector     *collect.Inspector
 	Environ       []string
 
 	Snapshot *Snapshot // nil unless this is a restore

@@ -21,6 +21,7 @@ import (
 
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
+	"etcdops/discover/health/collect"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/promote/recovery/storage"
@@ -48,7 +49,7 @@ func newSurvivor(t *testing.T) *survivor {
 	wal.SegmentSizeBytes = segmentSize
 	s := &survivor{t: t, result: unpackReleased(t)}
 	s.DataDir, s.Etcd = filepath.Join(s.result, "backup"), filepath.Join(s.result, "etcd")
-	s.Shown, s.Inspector, s.Progress, s.Journaled = s.DataDir, new(health.Inspector), s, s
+	s.Shown, s.Inspector, s.Progress, s.Journaled = s.DataDir, new(collect.Inspector), s, s
 	s.Environ = []string{"PATH=" + os.Getenv("PATH")}
 
 	data, err := storage.Read(s.Paths)
@@ -217,7 +218,7 @@ func TestCheckRefuses(t *testing.T) {
 func TestLearnerThatServesIsAVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake.Leader(7).Serve(t, "m1:2379")
-		r := &Recovery{Inspector: new(health.Inspector)}
+		r := &Recovery{Inspector: new(collect.Inspector)}
 
 		rows := r.inspect(t.Context(), []member.Member{{ClusterID: 7, ID: 1, Name: "m1", ClientURLs: []string{"http://m1:2379"}, IsLearner: true}})
 		if !rows[0].Serves || rows[0].Role != health.RoleVoter {

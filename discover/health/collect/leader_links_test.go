@@ -1,4 +1,4 @@
-package health
+package collect
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/scripts/testkit/fake"
 )
@@ -45,14 +46,14 @@ etcd_network_active_peers{Local="1",Remote="3"} 0
 }
 
 // rowsChange changes the rows of three healthy members.
-type rowsChange func(rows Rows) Rows
+type rowsChange func(rows health.Rows) health.Rows
 
 // mark returns the links of all members, and the reason for the last one.
 func (c *linkedCluster) mark(ctx context.Context, change rowsChange) (links, reason string) {
-	var rows Rows
+	var rows health.Rows
 	for id := range member.MemberID(3) {
 		name := fmt.Sprintf("m%d", id+1)
-		rows = append(rows, Row{ID: id + 1, Name: name, Status: member.Healthy, Serves: true, Leader: id == 0, PeerURLs: []string{"http://" + name + ":2380"}, AnsweredAt: "http://m1:2379"})
+		rows = append(rows, health.Row{ID: id + 1, Name: name, Status: member.Healthy, Serves: true, Leader: id == 0, PeerURLs: []string{"http://" + name + ":2380"}, AnsweredAt: "http://m1:2379"})
 	}
 	if change != nil {
 		rows = change(rows)
@@ -66,12 +67,12 @@ func (c *linkedCluster) mark(ctx context.Context, change rowsChange) (links, rea
 }
 
 func TestLinks(t *testing.T) {
-	edit := func(f func(rows Rows)) rowsChange {
-		return func(rows Rows) Rows { f(rows); return rows }
+	edit := func(f func(rows health.Rows)) rowsChange {
+		return func(rows health.Rows) health.Rows { f(rows); return rows }
 	}
-	first := func(n int) rowsChange { return func(rows Rows) Rows { return rows[:n] } }
-	m3Down := edit(func(r Rows) { r[2].Serves = false })
-	noUser := edit(func(r Rows) { r[0].Leader, r[0].NeedsUser = false, true })
+	first := func(n int) rowsChange { return func(rows health.Rows) health.Rows { return rows[:n] } }
+	m3Down := edit(func(r health.Rows) { r[2].Serves = false })
+	noUser := edit(func(r health.Rows) { r[0].Leader, r[0].NeedsUser = false, true })
 	type step struct {
 		after         time.Duration
 		change        rowsChange
@@ -89,10 +90,10 @@ func TestLinks(t *testing.T) {
 		{"down at the reading", 2, []step{{0, m3Down, ",up,", ""}, {50 * time.Second, nil, ",up,unconfirmed", "it was down or starting (asked 50s ago"}, {10 * time.Second, nil, ",up,down", ""}}},
 		{"started just before the reading", 2, []step{accused, {59 * time.Second, m3Down, ",up,", ""}, {time.Second, nil, ",up,unconfirmed", "it was down or starting"}}},
 		{"restarted after the reading", 1, []step{accused, {time.Second, m3Down, ",up,", ""}, {time.Second, nil, ",up,unconfirmed", "it was down or starting"}}},
-		{"new peer URL", 1, []step{accused, {0, edit(func(r Rows) { r[2].PeerURLs[0] = "http://m3:1" }), ",up,unconfirmed", "its peer URL has changed"}}},
-		{"new leader", 1, []step{accused, {0, edit(func(r Rows) { r[1].Leader, r[1].RaftTerm = true, 2 }), "unconfirmed,,unconfirmed", "the leader has changed"}}},
-		{"leader unreachable", 0, []step{{0, edit(func(r Rows) { r[0].Leader, r[0].Serves = false, false }), ",unconfirmed,unconfirmed", "can't be reached from here"}}},
-		{"only gRPC", 0, []step{{0, edit(func(r Rows) { r[0].GRPCOnly = true }), ",unconfirmed,unconfirmed", "serves no /metrics"}}},
+		{"new peer URL", 1, []step{accused, {0, edit(func(r health.Rows) { r[2].PeerURLs[0] = "http://m3:1" }), ",up,unconfirmed", "its peer URL has changed"}}},
+		{"new leader", 1, []step{accused, {0, edit(func(r health.Rows) { r[1].Leader, r[1].RaftTerm = true, 2 }), "unconfirmed,,unconfirmed", "the leader has changed"}}},
+		{"leader unreachable", 0, []step{{0, edit(func(r health.Rows) { r[0].Leader, r[0].Serves = false, false }), ",unconfirmed,unconfirmed", "can't be reached from here"}}},
+		{"only gRPC", 0, []step{{0, edit(func(r health.Rows) { r[0].GRPCOnly = true }), ",unconfirmed,unconfirmed", "serves no /metrics"}}},
 		{"auth", 1, []step{accused, {time.Second, noUser, ",up,down", ""}, {time.Minute, noUser, "unconfirmed,unconfirmed,unconfirmed", "without a user"}}},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -128,7 +129,7 @@ func TestLinksNotConfirmed(t *testing.T) {
 				var all sync.WaitGroup
 				for range 5 {
 					all.Go(func() {
-						if links, reason := c.mark(t.Context(), nil); !strings.HasSuffix(links, LinkUnconfirmed) || !strings.Contains(reason, want) {
+						if links, reason := c.mark(t.Context(), nil); !strings.HasSuffix(links, health.LinkUnconfirmed) || !strings.Contains(reason, want) {
 							t.Errorf("got %s: %s, want %s", links, reason, want)
 						}
 					})

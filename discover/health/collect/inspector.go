@@ -1,4 +1,4 @@
-package health
+package collect
 
 import (
 	"cmp"
@@ -14,12 +14,14 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
 
 const (
 	inspectTimeout = 20 * time.Second // the time limit for a member, however far away it is
+	readingTimeout = 8 * time.Second  // the time limit for one reading of a member's metrics
 	balancerTries  = 10               // the number of retries for each other member that advertises the same URL
 )
 
@@ -45,25 +47,25 @@ type Inspector struct {
 
 // Inspect asks all members at the same time, each at its own client URLs, and returns their status in
 // the same order. It needs no quorum. If a field is unknown, Reason explains why.
-func (i *Inspector) Inspect(ctx context.Context, members []member.Member) Rows {
+func (i *Inspector) Inspect(ctx context.Context, members []member.Member) health.Rows {
 	return i.inspectAll(ctx, members, func() {})
 }
 
 // inspectAll is Inspect, and calls onServingVoter for each voter that has served its read.
-func (i *Inspector) inspectAll(ctx context.Context, members []member.Member, onServingVoter func()) Rows {
-	rows := make(Rows, len(members))
+func (i *Inspector) inspectAll(ctx context.Context, members []member.Member, onServingVoter func()) health.Rows {
+	rows := make(health.Rows, len(members))
 	var all sync.WaitGroup
 	for n, m := range members {
 		all.Go(func() {
 			rows[n] = i.inspect(ctx, m, members)
-			if rows[n].Serves && rows[n].Role == RoleVoter {
+			if rows[n].Serves && rows[n].Role == health.RoleVoter {
 				onServingVoter()
 			}
 		})
 	}
 	all.Wait()
 	for n := range rows {
-		if rows[n].Role == RoleLearner && rows[n].NeedsUser {
+		if rows[n].Role == health.RoleLearner && rows[n].NeedsUser {
 			i.askLearner(ctx, members[n], &rows[n], rows)
 		}
 	}
@@ -73,13 +75,13 @@ func (i *Inspector) inspectAll(ctx context.Context, members []member.Member, onS
 // askAfterElection asks those members again that follow none of the leaders in the rows. They may have elected a leader
 // while slower members were waited for. Answers from before and after an election would describe a state that the
 // cluster never had.
-func (i *Inspector) askAfterElection(ctx context.Context, members []member.Member, rows Rows) {
-	leaders := rows.Where(func(m *Row) bool { return m.Leader })
+func (i *Inspector) askAfterElection(ctx context.Context, members []member.Member, rows health.Rows) {
+	leaders := rows.Where(func(m *health.Row) bool { return m.Leader })
 	var all sync.WaitGroup
 	for n, row := range rows {
 		// Without a status, the member's leader is unknown. With auth, only askLearner gets the status of a learner, so
 		// asking it again here would lose that.
-		isLearnerWithAuth := row.Auth && row.Role == RoleLearner
+		isLearnerWithAuth := row.Auth && row.Role == health.RoleLearner
 		canAskAgain := row.ID != 0 && !row.NeedsUser && !isLearnerWithAuth
 		if row.Answers() && canAskAgain && leaders.ByID(row.LeaderID) == nil {
 			all.Go(func() { rows[n] = i.inspect(ctx, members[n], members) })
@@ -89,16 +91,16 @@ func (i *Inspector) askAfterElection(ctx context.Context, members []member.Membe
 }
 
 // markHiddenLeader sets Heard for a leader that doesn't answer us, if a voter follows it.
-func (rs Rows) markHiddenLeader() {
+func markHiddenLeader(rs health.Rows) {
 	for _, m := range rs.Voters().Serving() { // a read needs the leader of its term
-		if leader := rs.ByID(m.LeaderID); leader != nil && !leader.Answers() && m.readTerm == m.RaftTerm {
+		if leader := rs.ByID(m.LeaderID); leader != nil && !leader.Answers() && m.ReadTerm == m.RaftTerm {
 			leader.Heard = true
 		}
 	}
 }
 
 // askClientURLs asks a member at all its own URLs at the same time, and returns the first answer.
-func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members []member.Member) Row {
+func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members []member.Member) health.Row {
 	row, clientURLs := newRow(m), m.OwnURLs(members)
 	if !m.Started() || len(clientURLs) == 0 {
 		return row
@@ -115,7 +117,7 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 
 	ctx, cancel := context.WithTimeout(ctx, inspectTimeout)
 	defer cancel()
-	answers := make(chan Row, len(clientURLs))
+	answers := make(chan health.Row, len(clientURLs))
 	errs, wantsCertificate := make([]error, len(clientURLs)), make([]bool, len(clientURLs))
 	var all sync.WaitGroup
 	for n, clientURL := range clientURLs {
@@ -141,7 +143,7 @@ func (i *Inspector) askClientURLs(ctx context.Context, m member.Member, members 
 
 // askThroughBalancer is like askMember. But at a URL of several members, a load balancer decides which one answers, so it
 // tries again until that is m.
-func (i *Inspector) askThroughBalancer(ctx context.Context, clientURL string, m member.Member, members []member.Member, row *Row) error {
+func (i *Inspector) askThroughBalancer(ctx context.Context, clientURL string, m member.Member, members []member.Member, row *health.Row) error {
 	began := time.Now()
 	for retries := balancerTries * (member.Advertisers(members, clientURL) - 1); ; retries-- {
 		err := i.askMember(ctx, clientURL, m, row)
@@ -152,7 +154,7 @@ func (i *Inspector) askThroughBalancer(ctx context.Context, clientURL string, m 
 }
 
 // markUnreachable records why a member has answered at none of its client URLs. errs has the error for each URL.
-func (i *Inspector) markUnreachable(row *Row, m member.Member, clientURLs []string, errs []error) {
+func (i *Inspector) markUnreachable(row *health.Row, m member.Member, clientURLs []string, errs []error) {
 	row.Status, row.LocalURL = member.Unreachable, true
 
 	var causes []string
@@ -160,7 +162,7 @@ func (i *Inspector) markUnreachable(row *Row, m member.Member, clientURLs []stri
 		err := errs[n]
 		isLocal := m.URLHint(clientURL, nil) != "" // without an error, only a URL like localhost of another machine's member has a hint
 		row.LocalURL = row.LocalURL && isLocal
-		row.failedTLS = row.failedTLS || remote.TLSCause(err) != ""
+		row.FailedTLS = row.FailedTLS || remote.TLSCause(err) != ""
 		if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok && !isLocal { // any etcd may be at localhost
 			row.OtherClusterID, row.OtherClusterRevision = wrong.Seen, wrong.Revision
 			row.IsFork = wrong.Fork != ""
@@ -177,7 +179,7 @@ func (i *Inspector) markUnreachable(row *Row, m member.Member, clientURLs []stri
 }
 
 // causeAt explains the error at one of a member's client URLs. problem is "" if the error says nothing about the member.
-func (i *Inspector) causeAt(m member.Member, clientURL string, err error) (cause string, problem Code) {
+func (i *Inspector) causeAt(m member.Member, clientURL string, err error) (cause string, problem health.Code) {
 	cause, problem = remote.Explain(i.Explain, err).Error(), connectionProblem(err)
 	if len(m.ClientURLs) > 1 {
 		cause = clientURL + ": " + cause
@@ -188,7 +190,7 @@ func (i *Inspector) causeAt(m member.Member, clientURL string, err error) (cause
 	}
 
 	// The advertised URL is at fault. Only the problem NoAddress is about the URL.
-	if problem != NoAddress {
+	if problem != health.NoAddress {
 		problem = ""
 	}
 	return cause + ": " + hint, problem
@@ -204,7 +206,7 @@ func (i *Inspector) leadsToProxy(clientURL string) bool {
 
 // askMember fills the row with the member's answers at one client URL. An error means that the
 // member can't be reached there.
-func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Member, row *Row) error {
+func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Member, row *health.Row) error {
 	asked := time.Now()
 	dialer := i.InteractiveDialer(m.ServerName)
 	c, answer, err := dialer.Probe(ctx, clientURL)
@@ -215,11 +217,11 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 	defer c.Close()
 
 	row.Version, row.GRPCOnly, row.ClockOffset = answer.Version, answer.Status == 0, clockOffset(answer.Header, asked, time.Now())
-	if MinorOf(answer.ClusterVersion) != 0 { // a new cluster has "not_decided"
+	if health.MinorOf(answer.ClusterVersion) != 0 { // a new cluster has "not_decided"
 		row.ClusterVersion = answer.ClusterVersion
 	}
 	if to, err := member.ParseURL(clientURL); err == nil && answer.Certificate != nil {
-		row.Certificate = &Certificate{NotAfter: answer.Certificate.NotAfter, OtherName: answer.Certificate.VerifyHostname(to.Hostname()) != nil}
+		row.Certificate = &health.Certificate{NotAfter: answer.Certificate.NotAfter, OtherName: answer.Certificate.VerifyHostname(to.Hostname()) != nil}
 	}
 
 	ctx, cancel := context.WithTimeout(ctx, answer.CallsLimit())
@@ -235,20 +237,20 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 		return err
 	}
 
-	row.setAnswered(clientURL, m, status.Header)
+	setAnswered(row, clientURL, m, status.Header)
 	if status.Leader != 0 { // without a leader, the read would only wait
-		row.read(ctx, c)
+		readKey(ctx, c, row)
 	}
-	row.fill(status)
+	fill(row, status)
 	return nil
 }
 
 // askWithAuth continues askMember at a member that only shows its status to a user.
-func (i *Inspector) askWithAuth(ctx context.Context, c *clientv3.Client, clientURL string, m member.Member, row *Row) error {
+func (i *Inspector) askWithAuth(ctx context.Context, c *clientv3.Client, clientURL string, m member.Member, row *health.Row) error {
 	header, err := remote.Header(ctx, c)
 	switch {
 	case remote.IsLearner(err): // without a token, none of a learner's answers has a header
-		row.Role = RoleLearner
+		row.Role = health.RoleLearner
 		header = &pb.ResponseHeader{MemberId: uint64(m.ID)}
 	case err != nil:
 		return err
@@ -258,11 +260,11 @@ func (i *Inspector) askWithAuth(ctx context.Context, c *clientv3.Client, clientU
 		}
 	}
 
-	row.setAnswered(clientURL, m, header)
+	setAnswered(row, clientURL, m, header)
 	row.Auth = true
-	row.read(ctx, c)
-	if row.Role == RoleLearner { // it refuses logins, so askLearner gets its status later
-		row.logInFailed(remote.ErrNeedsUser)
+	readKey(ctx, c, row)
+	if row.Role == health.RoleLearner { // it refuses logins, so askLearner gets its status later
+		logInFailed(row, remote.ErrNeedsUser)
 		return nil
 	}
 
@@ -273,11 +275,11 @@ func (i *Inspector) askWithAuth(ctx context.Context, c *clientv3.Client, clientU
 		status, err = c.Status(asUser, clientURL)
 	}
 	if err != nil {
-		row.logInFailed(err)
+		logInFailed(row, err)
 		return nil
 	}
-	row.fill(status)
-	row.laterRevision = 0 // the read was earlier
+	fill(row, status)
+	row.LaterRevision = 0 // the read was earlier
 	return nil
 }
 
@@ -293,14 +295,14 @@ func (i *Inspector) checkIdentity(ctx context.Context, c *clientv3.Client, heade
 }
 
 // setAnswered records where and how the member has answered.
-func (r *Row) setAnswered(clientURL string, m member.Member, header *pb.ResponseHeader) {
+func setAnswered(r *health.Row, clientURL string, m member.Member, header *pb.ResponseHeader) {
 	r.AnsweredBy, r.Revision = member.MemberID(header.GetMemberId()), header.GetRevision()
-	r.AnsweredAt, r.Fallback, r.serverName = clientURL, m.Endpoint, m.ServerName
+	r.AnsweredAt, r.Fallback, r.ServerName = clientURL, m.Endpoint, m.ServerName
 }
 
 // askLearner gets the status of a learner that requires a user. A learner refuses logins, but accepts the token
 // of a voter (server/etcdserver/api/v3rpc/interceptor.go).
-func (i *Inspector) askLearner(ctx context.Context, m member.Member, row *Row, all Rows) {
+func (i *Inspector) askLearner(ctx context.Context, m member.Member, row *health.Row, all health.Rows) {
 	voters := all.Voters().Serving()
 	if i.Login.Name == "" || len(voters) == 0 {
 		return
@@ -315,16 +317,16 @@ func (i *Inspector) askLearner(ctx context.Context, m member.Member, row *Row, a
 		err = remote.CheckMember(status.Header, m)
 	}
 	if err != nil {
-		row.logInFailed(err)
+		logInFailed(row, err)
 		return
 	}
 	row.NeedsUser = false
-	row.fill(status)
+	fill(row, status)
 }
 
 // statusWithToken logs in at one member, and gets the status of another.
-func (i *Inspector) statusWithToken(ctx context.Context, at, of *Row) (*clientv3.StatusResponse, error) {
-	issuer, err := i.Dialer(at.serverName).Connect(ctx, at.AnsweredAt)
+func (i *Inspector) statusWithToken(ctx context.Context, at, of *health.Row) (*clientv3.StatusResponse, error) {
+	issuer, err := i.Dialer(at.ServerName).Connect(ctx, at.AnsweredAt)
 	if err != nil {
 		return nil, err
 	}
@@ -333,7 +335,7 @@ func (i *Inspector) statusWithToken(ctx context.Context, at, of *Row) (*clientv3
 	if err != nil {
 		return nil, err
 	}
-	c, err := i.Dialer(of.serverName).Connect(ctx, of.AnsweredAt)
+	c, err := i.Dialer(of.ServerName).Connect(ctx, of.AnsweredAt)
 	if err != nil {
 		return nil, err
 	}
@@ -342,30 +344,30 @@ func (i *Inspector) statusWithToken(ctx context.Context, at, of *Row) (*clientv3
 }
 
 // logInFailed records why the member's status is unknown.
-func (r *Row) logInFailed(err error) {
+func logInFailed(r *health.Row, err error) {
 	r.NeedsUser = remote.IsDenied(err) || errors.Is(err, rpctypes.ErrAuthFailed)
 	r.Reason = cmp.Or(r.Reason, remote.Cause(err))
 }
 
-// read reads a key, like `etcdctl endpoint health` (etcdctl/ctlv3/command/ep_command.go). For a voter, this
+// readKey reads a key, like `etcdctl endpoint health` (etcdctl/ctlv3/command/ep_command.go). For a voter, this
 // needs a quorum and all the data. It also works during an alarm.
-func (r *Row) read(ctx context.Context, c *clientv3.Client) {
+func readKey(ctx context.Context, c *clientv3.Client, r *health.Row) {
 	options := []clientv3.OpOption{clientv3.WithCountOnly()} // the key may exist, with a value of any size
-	if r.Role == RoleLearner {                               // learners don't serve linearizable reads
+	if r.Role == health.RoleLearner {                        // learners don't serve linearizable reads
 		ctx, options = clientv3.WithRequireLeader(ctx), append(options, clientv3.WithSerializable())
 	}
 	answer, err := c.Get(ctx, "health", options...)
-	r.Status, r.laterRevision = member.Unhealthy, (*pb.RangeResponse)(answer).GetHeader().GetRevision()
-	r.readTerm = (*pb.RangeResponse)(answer).GetHeader().GetRaftTerm()
+	r.Status, r.LaterRevision = member.Unhealthy, (*pb.RangeResponse)(answer).GetHeader().GetRevision()
+	r.ReadTerm = (*pb.RangeResponse)(answer).GetHeader().GetRaftTerm()
 	switch {
 	// etcd checks the permission only after it has confirmed the quorum (Range in
 	// server/etcdserver/v3_server.go).
 	case err == nil || remote.IsDenied(err):
 		r.Status, r.Serves, r.Auth = member.Healthy, true, r.Auth || err != nil
 	case errors.Is(err, rpctypes.ErrNoLeader):
-		r.Problem, r.Reason = NoLeader, noLeader
+		r.Problem, r.Reason = health.NoLeader, health.WhyNoLeader
 	case errors.Is(err, remote.ErrNoResponse):
-		r.Problem, r.Reason = Slow, err.Error()+" to a read that needs a quorum"
+		r.Problem, r.Reason = health.Slow, err.Error()+" to a read that needs a quorum"
 	default:
 		r.Reason = remote.Cause(err)
 	}

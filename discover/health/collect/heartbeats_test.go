@@ -1,4 +1,4 @@
-package health
+package collect
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/scripts/testkit/fake"
 )
@@ -37,21 +38,21 @@ type beatingCluster struct {
 }
 
 // start serves the metrics, and returns the rows of an inspection.
-func (c *beatingCluster) start(t *testing.T, r *rand.Rand) (rows Rows) {
+func (c *beatingCluster) start(t *testing.T, r *rand.Rand) (rows health.Rows) {
 	t.Helper()
 	c.began = time.Now()
 	delay := time.Duration(r.IntN(150)) * time.Millisecond
 	for n, version := range c.versions {
 		address := fmt.Sprintf("m%d:2379", n+1)
-		row := Row{ID: member.MemberID(n + 1), Name: address[:2], Role: RoleVoter, Status: member.Healthy, Serves: true, Leader: n == 0, Version: version, AnsweredAt: "http://" + address}
+		row := health.Row{ID: member.MemberID(n + 1), Name: address[:2], Role: health.RoleVoter, Status: member.Healthy, Serves: true, Leader: n == 0, Version: version, AnsweredAt: "http://" + address}
 		if n+1 == c.frozen {
-			row.Status, row.Serves, row.Problem = member.Unreachable, false, Hangs
+			row.Status, row.Serves, row.Problem = member.Unreachable, false, health.Hangs
 		}
 		if n+1 == c.locked {
-			row.Status, row.Serves, row.Problem, row.PeerAnswers, row.PeerCertificate = member.Unreachable, false, Hangs, true, &Certificate{}
+			row.Status, row.Serves, row.Problem, row.PeerAnswers, row.PeerCertificate = member.Unreachable, false, health.Hangs, true, &health.Certificate{}
 		}
 		if n+1 == c.hidden {
-			row.Status, row.Serves, row.Problem, row.Version = member.Unreachable, false, NoAddress, ""
+			row.Status, row.Serves, row.Problem, row.Version = member.Unreachable, false, health.NoAddress, ""
 		}
 		row.ClusterVersion = slices.Min(c.versions)
 		rows, c.phases = append(rows, row), append(c.phases, time.Duration(r.Int64N(int64(beat))))
@@ -229,15 +230,15 @@ func TestDeadLinkIsFoundInFourBeats(t *testing.T) {
 	}
 }
 
-func notUp(rows Rows) string {
+func notUp(rows health.Rows) string {
 	var texts []string
 	for _, m := range rows {
 		if m.Uncounted {
 			texts = append(texts, m.Name+" uncounted")
 		}
 		for _, link := range m.Links {
-			isLeftOpen := link.State == LinkUnconfirmed && !rows.ByID(link.To).Serves // nobody waits for such a link
-			if link.State != LinkUp && !isLeftOpen {
+			isLeftOpen := link.State == health.LinkUnconfirmed && !rows.ByID(link.To).Serves // nobody waits for such a link
+			if link.State != health.LinkUp && !isLeftOpen {
 				texts = append(texts, fmt.Sprintf("%d%d %s", m.ID, link.To, link.State))
 			}
 		}
@@ -255,7 +256,7 @@ func TestLookIsReused(t *testing.T) {
 			time.Sleep(after)
 			rows := slices.Clone(inspected)
 			collector.readCached(ctx, &Inspector{}, rows)
-			if rows[2].PeerLink != LinkDown || rows[2].DBQuota != 1000 || c.pages.Load() != pages {
+			if rows[2].PeerLink != health.LinkDown || rows[2].DBQuota != 1000 || c.pages.Load() != pages {
 				t.Errorf("after %v: %d requests, %+v", time.Since(c.began), c.pages.Load(), rows[2])
 			}
 		}
@@ -267,24 +268,28 @@ func TestLookIsReused(t *testing.T) {
 	})
 }
 
-// The quick depths only wait for heartbeats where they would otherwise report a problem.
-func TestReportedLoss(t *testing.T) {
-	for description, want := range map[string]bool{
-		"3":                           false,
-		"3; m2 misses m3; m2 down m3": true,
-		"3; m2 misses m3":             false, // heartbeats have disproved it
-		"3; m1 misses m3; m1 down m3; m3 stopped": false,
-		"4; m4 learner; m1 misses m4; m1 down m4": true,
-		"4; m4 learner; m2 misses m4; m2 down m4": false,
+// The leader may not stop if another link's heartbeats hide that the followers' link is dead.
+func TestLeaderBesideBorrowedHeartbeats(t *testing.T) {
+	three, apart := []string{"3.7", "3.7", "3.7"}, []string{"23", "32"}
+	for name, cluster := range map[string]func() *beatingCluster{
+		"an unlisted member's": func() *beatingCluster {
+			return &beatingCluster{versions: append(three, "3.7"), silent: apart, unlisted: 4}
+		},
+		"those of a link that etcd reports as lost": func() *beatingCluster {
+			return &beatingCluster{versions: three, silent: apart, stuck: []string{"21", "31"}}
+		},
 	} {
-		rows := evidenceOf(t, description).Members
-		for n := range rows[1:] {
-			if m := &rows[n+1]; m.Serves {
-				m.setPeerLink(rows[0].link(m.ID), "")
-			}
-		}
-		if got := rows.hasReportedLoss(); got != want {
-			t.Errorf("%s: got %v", description, got)
+		for seed := range uint64(5) {
+			t.Run(fmt.Sprint(name, seed), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					rows := cluster().start(t, rand.New(rand.NewPCG(seed, 0)))
+					new(Inspector).readLinks(t.Context(), rows, true, false)
+					v := health.Judge(health.Evidence{Depth: health.DepthHeartbeats, Members: rows})
+					if stop := v.MayRestart(rows[0]); stop.Code != health.LinksUnknown {
+						t.Errorf("%+v; not up: %s", stop, notUp(rows))
+					}
+				})
+			})
 		}
 	}
 }

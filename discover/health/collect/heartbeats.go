@@ -1,10 +1,11 @@
-package health
+package collect
 
 import (
 	"math"
 	"slices"
 	"time"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 )
 
@@ -42,23 +43,23 @@ func readingInterval(took time.Duration) time.Duration {
 
 // heard returns a member's links, as the heartbeats that it receives show them. During the grace period, a link without
 // proof stays unconfirmed, because more readings may prove it. After that, it is down or silent.
-func (l *listener) heard(m *Row, inGracePeriod bool) []Link {
+func (l *listener) heard(m *health.Row, inGracePeriod bool) []health.Link {
 	links := l.reported(m)
 	inGracePeriod = inGracePeriod && !l.isConclusive(m)
-	if beatSizes[MinorOf(m.Version)] == 0 || (!inGracePeriod && l.beatsSlowly()) {
+	if beatSizes[health.MinorOf(m.Version)] == 0 || (!inGracePeriod && l.beatsSlowly()) {
 		m.Uncounted = true
 		return links
 	}
 
 	count := l.countHeartbeats(m, inGracePeriod)
-	m.hidesLoss = false
+	m.HidesLoss = false
 	// The heartbeats may be another link's if etcd reports a link as lost and there aren't enough for it too, or if more
 	// arrive than we expect.
 	m.Ambiguous = len(count.doubtful) > 0 || l.mayOvercount(m, count.senders)
 	for n, reported := range links {
 		links[n].State = l.stateOf(m, reported, count)
-		if reported.State == LinkUp && links[n].State != LinkUp && l.rows.ByID(reported.To).Serves {
-			m.hidesLoss = true
+		if reported.State == health.LinkUp && links[n].State != health.LinkUp && l.rows.ByID(reported.To).Serves {
+			m.HidesLoss = true
 		}
 	}
 	return links
@@ -66,13 +67,13 @@ func (l *listener) heard(m *Row, inGracePeriod bool) []Link {
 
 // isConclusive reports whether a member's count has proved or disproved all that countHeartbeats asks after the grace
 // period, so that more readings wouldn't change its links.
-func (l *listener) isConclusive(m *Row) bool {
+func (l *listener) isConclusive(m *health.Row) bool {
 	first, last, isKnown := l.span(m.ID)
 	if !isKnown || last.asked.Sub(first.answered) < disproofSpan || l.beatsSlowly() {
 		return false
 	}
 
-	isDecided := func(senders Rows) bool {
+	isDecided := func(senders health.Rows) bool {
 		return len(senders) == 0 || l.hearsAll(m, senders) || l.hearsTooFew(m, senders)
 	}
 	senders := l.senders(m, false)
@@ -81,15 +82,15 @@ func (l *listener) isConclusive(m *Row) bool {
 
 // heartbeatCount is what the number of heartbeats at one member shows about the other members.
 type heartbeatCount struct {
-	senders  Rows // the heartbeats of these members may arrive
-	isProven bool // enough heartbeats have arrived for all senders
-	suspects Rows // unless isProven: the senders whose heartbeats may be the missing ones
-	doubtful Rows // these aren't senders: etcd reports their links as lost, and the count hasn't disproved that
+	senders  health.Rows // the heartbeats of these members may arrive
+	isProven bool        // enough heartbeats have arrived for all senders
+	suspects health.Rows // unless isProven: the senders whose heartbeats may be the missing ones
+	doubtful health.Rows // these aren't senders: etcd reports their links as lost, and the count hasn't disproved that
 
 	inGracePeriod bool
 }
 
-func (l *listener) countHeartbeats(m *Row, inGracePeriod bool) heartbeatCount {
+func (l *listener) countHeartbeats(m *health.Row, inGracePeriod bool) heartbeatCount {
 	c := heartbeatCount{senders: l.senders(m, inGracePeriod), inGracePeriod: inGracePeriod}
 
 	// Links that etcd reports as lost are up if their heartbeats arrive in addition to all others.
@@ -108,10 +109,10 @@ func (l *listener) countHeartbeats(m *Row, inGracePeriod bool) heartbeatCount {
 
 // mayOvercount reports whether a member may receive more bytes of heartbeats than we expect from these senders. The
 // surplus would look like the heartbeats of a dead link.
-func (l *listener) mayOvercount(m *Row, senders Rows) bool {
+func (l *listener) mayOvercount(m *health.Row, senders health.Rows) bool {
 	// During a rolling upgrade, a member that can't be asked may have the earlier version, whose heartbeats may be larger.
-	maySizesDiffer := beatSizes[MinorOf(m.ClusterVersion)] != beatSizes[MinorOf(m.Version)]
-	if maySizesDiffer && slices.ContainsFunc(senders, func(sender Row) bool { return sender.Version == "" }) {
+	maySizesDiffer := beatSizes[health.MinorOf(m.ClusterVersion)] != beatSizes[health.MinorOf(m.Version)]
+	if maySizesDiffer && slices.ContainsFunc(senders, func(sender health.Row) bool { return sender.Version == "" }) {
 		return true
 	}
 
@@ -126,21 +127,21 @@ func (l *listener) mayOvercount(m *Row, senders Rows) bool {
 }
 
 // stateOf returns the state of one of a member's links, from what etcd reports and from the count.
-func (l *listener) stateOf(m *Row, reported Link, c heartbeatCount) string {
+func (l *listener) stateOf(m *health.Row, reported health.Link, c heartbeatCount) string {
 	other := reported.To
 	if c.inGracePeriod && c.doubtful.Serving().ByID(other) != nil { // more readings may disprove the reported loss
-		return LinkUnconfirmed
+		return health.LinkUnconfirmed
 	}
 	if c.senders.ByID(other) == nil {
-		return LinkDown
+		return health.LinkDown
 	}
 
 	if c.isProven {
 		// The count only overrules a reported loss if the heartbeats can't be another link's.
-		if reported.State != LinkUp && m.Ambiguous {
-			return LinkDown
+		if reported.State != health.LinkUp && m.Ambiguous {
+			return health.LinkDown
 		}
-		return LinkUp
+		return health.LinkUp
 	}
 
 	// Some heartbeats are missing. This only concerns the suspects.
@@ -151,31 +152,31 @@ func (l *listener) stateOf(m *Row, reported Link, c heartbeatCount) string {
 }
 
 // stateOfSuspect is stateOf for a link whose heartbeats may be the missing ones.
-func (l *listener) stateOfSuspect(m *Row, reported Link, c heartbeatCount) string {
+func (l *listener) stateOfSuspect(m *health.Row, reported health.Link, c heartbeatCount) string {
 	switch {
 	case c.inGracePeriod:
-		return LinkUnconfirmed
+		return health.LinkUnconfirmed
 	case len(c.suspects) == 1:
-		return LinkDown
+		return health.LinkDown
 	case l.latest(m.ID).IsLeader() && !l.getsMessages(m.ID, reported.To): // the leader gets messages over each link that works
-		return LinkDown
-	case reported.State == LinkUp: // any of the suspects may be the silent one
-		return LinkSilent
+		return health.LinkDown
+	case reported.State == health.LinkUp: // any of the suspects may be the silent one
+		return health.LinkSilent
 	}
 	return reported.State
 }
 
 // suspects returns the senders whose heartbeats a member may be missing.
-func (l *listener) suspects(m *Row, senders Rows) Rows {
+func (l *listener) suspects(m *health.Row, senders health.Rows) health.Rows {
 	// Usually, a dead link brings no messages either.
-	quiet := senders.Where(func(sender *Row) bool { return !l.getsMessages(m.ID, sender.ID) })
+	quiet := senders.Where(func(sender *health.Row) bool { return !l.getsMessages(m.ID, sender.ID) })
 	if len(quiet) > 0 {
 		return quiet
 	}
 
 	// Messages arrive from all senders, so one of them sends over connections of its own, as behind a one-way firewall.
 	// Other members then probably miss its heartbeats too.
-	missed := senders.Where(func(sender *Row) bool { return l.isMissedBy(senders.Without(*sender), sender) })
+	missed := senders.Where(func(sender *health.Row) bool { return l.isMissedBy(senders.Without(*sender), sender) })
 	if len(missed) > 0 {
 		return missed
 	}
@@ -183,30 +184,30 @@ func (l *listener) suspects(m *Row, senders Rows) Rows {
 }
 
 // isMissedBy reports whether the metrics of one of the members show that it gets no heartbeats from the sender.
-func (l *listener) isMissedBy(members Rows, sender *Row) bool {
-	return slices.ContainsFunc(members, func(m Row) bool {
+func (l *listener) isMissedBy(members health.Rows, sender *health.Row) bool {
+	return slices.ContainsFunc(members, func(m health.Row) bool {
 		return l.latest(m.ID).Metrics != nil && !l.senders(&m, false).Has(sender)
 	})
 }
 
 // senders returns the members whose heartbeats may arrive at a member. After the grace period, it leaves out those
 // that have sent that member nothing since the first reading.
-func (l *listener) senders(m *Row, inGracePeriod bool) Rows {
-	return l.candidateSenders(m).Where(func(sender *Row) bool {
+func (l *listener) senders(m *health.Row, inGracePeriod bool) health.Rows {
+	return l.candidateSenders(m).Where(func(sender *health.Row) bool {
 		return !l.isGone(sender) && (inGracePeriod || !l.sendsNothing(sender, m))
 	})
 }
 
 // sendsNothing reports whether a member is known to have sent another nothing since the first reading.
-func (l *listener) sendsNothing(from, to *Row) bool {
+func (l *listener) sendsNothing(from, to *health.Row) bool {
 	first, last, isKnown := l.span(from.ID)
 	return isKnown && last.Sent(to.ID) == first.Sent(to.ID)
 }
 
 // candidateSenders returns the members to which a member reports a link, and those that still send heartbeats on a
 // link that it reports as lost. Some of them may be gone.
-func (l *listener) candidateSenders(m *Row) Rows {
-	return l.rows.Where(func(sender *Row) bool {
+func (l *listener) candidateSenders(m *health.Row) health.Rows {
+	return l.rows.Where(func(sender *health.Row) bool {
 		isUp, losses := l.latest(m.ID).Link(m.ID, sender.ID)
 		wasEverLinked := losses > 0
 		before, last := l.lastTwo(sender.ID)
@@ -216,27 +217,29 @@ func (l *listener) candidateSenders(m *Row) Rows {
 }
 
 // reportedLost returns the members whose links a member reports as lost, although they run and may send heartbeats.
-func (l *listener) reportedLost(m *Row) Rows {
-	return l.rows.Where(func(sender *Row) bool {
+func (l *listener) reportedLost(m *health.Row) health.Rows {
+	return l.rows.Where(func(sender *health.Row) bool {
 		isUp, losses := l.latest(m.ID).Link(m.ID, sender.ID)
-		isHeard := slices.ContainsFunc(l.rows, func(other Row) bool { return l.getsMessages(other.ID, sender.ID) })
+		isHeard := slices.ContainsFunc(l.rows, func(other health.Row) bool { return l.getsMessages(other.ID, sender.ID) })
 		return !isUp && losses > 0 && (sender.Runs() || isHeard) && !l.sendsNothing(sender, m)
 	})
 }
 
 // isGone reports whether a member is frozen, or its machine is off: it answers at neither port, and nobody hears it.
-func (l *listener) isGone(m *Row) bool {
-	if !m.isSilent() || m.PeerCertificate != nil { // a process that shows its peer certificate isn't frozen
+func (l *listener) isGone(m *health.Row) bool {
+	if !isSilent(m) || m.PeerCertificate != nil { // a process that shows its peer certificate isn't frozen
 		return false
 	}
-	return !slices.ContainsFunc(l.rows, func(other Row) bool { return l.hears(&other, m) })
+	return !slices.ContainsFunc(l.rows, func(other health.Row) bool { return l.hears(&other, m) })
 }
 
 // isSilent reports whether requests to the member's client URLs get no reaction, not even a refusal.
-func (r *Row) isSilent() bool { return r.Problem == Hangs || r.Problem == NoConnection }
+func isSilent(r *health.Row) bool {
+	return r.Problem == health.Hangs || r.Problem == health.NoConnection
+}
 
 // hears reports whether a member gets messages or heartbeats from a sender.
-func (l *listener) hears(m, sender *Row) bool {
+func (l *listener) hears(m, sender *health.Row) bool {
 	if l.getsMessages(m.ID, sender.ID) {
 		return true
 	}
@@ -253,7 +256,7 @@ func (l *listener) hears(m, sender *Row) bool {
 
 // hearsAll reports whether, between some pair of readings, a member has received more heartbeats than could arrive if
 // one sender were silent.
-func (l *listener) hearsAll(m *Row, senders Rows) bool {
+func (l *listener) hearsAll(m *health.Row, senders health.Rows) bool {
 	if len(senders) == 0 {
 		return false
 	}
@@ -275,7 +278,7 @@ func (l *listener) hearsAll(m *Row, senders Rows) bool {
 
 // hearsTooFew reports whether, since its first reading, a member has received fewer heartbeats than must arrive if no
 // sender is silent.
-func (l *listener) hearsTooFew(m *Row, senders Rows) bool {
+func (l *listener) hearsTooFew(m *health.Row, senders health.Rows) bool {
 	first, last, _ := l.span(m.ID)
 	fromAll, fromSmallest := bytesPerBeat(m, senders)
 	beats := float64((last.asked.Sub(first.answered) - beatSlack) / beat)
@@ -284,10 +287,10 @@ func (l *listener) hearsTooFew(m *Row, senders Rows) bool {
 }
 
 // readingsOnlyOf returns those of a member's readings at which no link but the senders' may have brought heartbeats.
-func (l *listener) readingsOnlyOf(m *Row, senders Rows) (useful []reading) {
-	others := l.rows.Without(senders...).Where(func(other *Row) bool { return !other.isSilent() && !l.sendsNothing(other, m) })
+func (l *listener) readingsOnlyOf(m *health.Row, senders health.Rows) (useful []reading) {
+	others := l.rows.Without(senders...).Where(func(other *health.Row) bool { return !isSilent(other) && !l.sendsNothing(other, m) })
 	for _, r := range l.readings[m.ID] {
-		isLinked := func(other Row) bool {
+		isLinked := func(other health.Row) bool {
 			isUp, _ := r.Link(m.ID, other.ID)
 			return isUp
 		}
@@ -311,16 +314,16 @@ func (l *listener) beatsSlowly() bool {
 	}
 
 	// On the leader's links, messages hide the rate. The only sign is then that no member gets enough heartbeats.
-	return !slices.ContainsFunc(l.rows, func(m Row) bool { return l.hearsAll(&m, l.senders(&m, true)) })
+	return !slices.ContainsFunc(l.rows, func(m health.Row) bool { return l.hearsAll(&m, l.senders(&m, true)) })
 }
 
 // sendsTooFew reports whether, on a link that has stayed up, a member has sent less than its heartbeats alone should be.
-func (l *listener) sendsTooFew(m Row) bool {
+func (l *listener) sendsTooFew(m health.Row) bool {
 	first, last, isKnown := l.span(m.ID)
 	beats := math.Floor(float64(last.asked.Sub(first.answered)) / float64(beat))
-	expected := (beats - 1) * streamsPerLink * beatSizes[MinorOf(m.Version)] // one heartbeat may be late
+	expected := (beats - 1) * streamsPerLink * beatSizes[health.MinorOf(m.Version)] // one heartbeat may be late
 
-	return isKnown && slices.ContainsFunc(l.rows, func(to Row) bool {
+	return isKnown && slices.ContainsFunc(l.rows, func(to health.Row) bool {
 		wasUp, earlierLosses := first.Link(m.ID, to.ID)
 		isUp, losses := last.Link(m.ID, to.ID)
 		hasStayedUp := wasUp && isUp && losses == earlierLosses
@@ -330,9 +333,9 @@ func (l *listener) sendsTooFew(m Row) bool {
 }
 
 // sendsToFellowFollower reports whether a member that doesn't lead has sent anything to another such member.
-func (l *listener) sendsToFellowFollower(m Row) bool {
+func (l *listener) sendsToFellowFollower(m health.Row) bool {
 	first, last, isKnown := l.span(m.ID)
-	return isKnown && !last.IsLeader() && slices.ContainsFunc(l.rows, func(to Row) bool {
+	return isKnown && !last.IsLeader() && slices.ContainsFunc(l.rows, func(to health.Row) bool {
 		return !l.latest(to.ID).IsLeader() && last.Sent(to.ID) > first.Sent(to.ID)
 	})
 }
@@ -349,11 +352,11 @@ func (l *listener) span(id member.MemberID) (first, last reading, isKnown bool) 
 
 // bytesPerBeat returns what a member counts for one heartbeat from all senders, and from the smallest. On one of a
 // link's two streams, a heartbeat from an earlier version counts with that version's size.
-func bytesPerBeat(m *Row, senders Rows) (fromAll, fromSmallest float64) {
-	own := beatSizes[MinorOf(m.Version)]
+func bytesPerBeat(m *health.Row, senders health.Rows) (fromAll, fromSmallest float64) {
+	own := beatSizes[health.MinorOf(m.Version)]
 	fromSmallest = math.Inf(1)
 	for _, sender := range senders {
-		size := own + max(own, beatSizes[MinorOf(sender.Version)])
+		size := own + max(own, beatSizes[health.MinorOf(sender.Version)])
 		fromAll += size
 		fromSmallest = min(fromSmallest, size)
 	}

@@ -1,4 +1,4 @@
-package health
+package measure
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -104,10 +105,10 @@ func (r readings) name() string { return cmp.Or(r.Name, r.ID.String()) }
 
 // row returns the figures of one member. isEnough says that the cluster has made EnoughWrites.
 func (r readings) row(all []readings, d time.Duration, isEnough bool) MeasuredMember {
-	row := MeasuredMember{ID: r.ID, Name: r.name(), Role: RoleVoter}
+	row := MeasuredMember{ID: r.ID, Name: r.name(), Role: health.RoleVoter}
 	row.Host, _ = member.HostPort(r.PeerURLs, r.ClientURLs)
 	if r.IsLearner || r.second["etcd_server_is_learner"] > 0 {
-		row.Role = RoleLearner
+		row.Role = health.RoleLearner
 	}
 	if r.err != nil {
 		row.Reason, row.NeedsCertificate = r.err.Error(), remote.TLSCause(r.err) != ""
@@ -129,7 +130,7 @@ func (r readings) row(all []readings, d time.Duration, isEnough bool) MeasuredMe
 
 	switch {
 	case r.second["etcd_server_has_leader"] == 0:
-		row.Reason = noLeader
+		row.Reason = health.WhyNoLeader
 	case row.LogWrite == nil && grown[committed] >= EnoughWrites:
 		row.Reason = "it doesn't wait for its disk (--unsafe-no-fsync)"
 	}
@@ -151,7 +152,7 @@ func (r readings) trip(grown remote.Metrics, to member.Member) Trip {
 // connection. The others open one, which takes one more round trip, or two with TLS
 // (server/etcdserver/api/rafthttp/transport.go).
 func tripsPerProbe(to member.Member) float64 {
-	if len(securePeerURLs(to.PeerURLs)) > 0 {
+	if len(member.SecureURLs(to.PeerURLs)) > 0 {
 		return 2
 	}
 	return 1.5

@@ -1,4 +1,8 @@
-package health
+// Package measure finds slow disks and networks, for "members --measure".
+//
+// Call [Run]. It reads each member's metrics twice, and findings.go judges the differences. A measurement is no part of
+// a health.Verdict.
+package measure
 
 import (
 	"cmp"
@@ -11,6 +15,7 @@ import (
 	"time"
 
 	"etcdops/discover/clock"
+	"etcdops/discover/health/collect"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -57,16 +62,16 @@ type readings struct {
 	err           error
 }
 
-// Measure reads the metrics of all members twice, d apart, and judges the differences. It needs no
+// Run reads the metrics of all members twice, d apart, and judges the differences. It needs no
 // quorum and no user. A member that can't be measured has a reason. The only error is that of ctx.
-func (i *Inspector) Measure(ctx context.Context, list member.List, d time.Duration) (Measurement, error) {
+func Run(ctx context.Context, i *collect.Inspector, list member.List, d time.Duration) (Measurement, error) {
 	all := make([]readings, len(list.Members))
 	var reading sync.WaitGroup
 	for n, m := range list.Members {
 		reading.Go(func() {
 			r := &all[n]
 			r.Member = m
-			if r.first, r.second, r.err = i.readTwice(ctx, m, list, d); r.err == nil {
+			if r.first, r.second, r.err = readTwice(ctx, i, m, list, d); r.err == nil {
 				r.ID = r.first.Member() // if auth hides the member list, it was unknown
 			}
 		})
@@ -88,12 +93,12 @@ func (i *Inspector) Measure(ctx context.Context, list member.List, d time.Durati
 
 // readTwice returns a member's metrics now and after d. Each member has its own timer, so a member that hangs doesn't
 // change the time for the others.
-func (i *Inspector) readTwice(ctx context.Context, m member.Member, list member.List, d time.Duration) (first, second remote.Metrics, err error) {
+func readTwice(ctx context.Context, i *collect.Inspector, m member.Member, list member.List, d time.Duration) (first, second remote.Metrics, err error) {
 	places, err := placesOf(m, list)
 	if err != nil {
 		return nil, nil, err
 	}
-	place, first, err := i.readAny(ctx, places)
+	place, first, err := readAny(ctx, i, places)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -102,7 +107,7 @@ func (i *Inspector) readTwice(ctx context.Context, m member.Member, list member.
 		return nil, nil, ctx.Err()
 	}
 	place.ID = first.Member()
-	switch second, err = i.readMetrics(ctx, place); {
+	switch second, err = readMetrics(ctx, i, place); {
 	case err != nil:
 		return nil, nil, fmt.Errorf("it answered at the start, but not at the end: %w", err)
 	case second.RestartedSince(first):
@@ -138,7 +143,7 @@ func placesOf(m member.Member, list member.List) (places []member.Member, err er
 }
 
 // readAny asks at all places at the same time. It returns the first answer, or the error of the first place.
-func (i *Inspector) readAny(ctx context.Context, places []member.Member) (place member.Member, metrics remote.Metrics, err error) {
+func readAny(ctx context.Context, i *collect.Inspector, places []member.Member) (place member.Member, metrics remote.Metrics, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var all sync.WaitGroup
@@ -147,7 +152,7 @@ func (i *Inspector) readAny(ctx context.Context, places []member.Member) (place 
 	for n, asked := range places {
 		all.Go(func() {
 			var answer remote.Metrics
-			if answer, errs[n] = i.readMetrics(ctx, asked); errs[n] == nil {
+			if answer, errs[n] = readMetrics(ctx, i, asked); errs[n] == nil {
 				first.Do(func() { place, metrics = asked, answer })
 				cancel()
 			}
@@ -160,7 +165,7 @@ func (i *Inspector) readAny(ctx context.Context, places []member.Member) (place 
 }
 
 // readMetrics gets the metrics of a member with one client URL.
-func (i *Inspector) readMetrics(ctx context.Context, m member.Member) (remote.Metrics, error) {
+func readMetrics(ctx context.Context, i *collect.Inspector, m member.Member) (remote.Metrics, error) {
 	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
 	defer cancel()
 	metrics, err := i.Dialer(m.ServerName).Metrics(ctx, m.ID, m.ClientURLs[0])
@@ -170,20 +175,20 @@ func (i *Inspector) readMetrics(ctx context.Context, m member.Member) (remote.Me
 	if err != nil && (ctx.Err() != nil || remote.TLSCause(err) != "") {
 		return nil, remote.Explain(i.Explain, err)
 	}
-	return i.readMetricsElsewhere(ctx, m, err)
+	return readMetricsElsewhere(ctx, i, m, err)
 }
 
 // readMetricsElsewhere is for a client URL without the member's metrics. If the member answers gRPC there, it looks for
 // the metrics on this machine. Otherwise it explains the failure. err is the result of the request for the metrics, and
 // is nil if they named no member.
-func (i *Inspector) readMetricsElsewhere(ctx context.Context, m member.Member, err error) (remote.Metrics, error) {
+func readMetricsElsewhere(ctx context.Context, i *collect.Inspector, m member.Member, err error) (remote.Metrics, error) {
 	isOtherServer := err == nil || errors.Is(err, remote.ErrOtherMember)
 	d, clientURL := i.Dialer(m.ServerName), m.ClientURLs[0]
 	d.WaitForReady = false
 	c, id, grpcErr := d.Open(ctx, m, clientURL)
 	if grpcErr == nil {
 		_ = c.Close()
-		if local, _ := i.localMetrics(ctx, id); local != nil {
+		if local, _ := i.LocalMetrics(ctx, id); local != nil {
 			return local, nil
 		}
 		if isOtherServer {

@@ -1,4 +1,4 @@
-package health
+package collect
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcdops/discover/clock"
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -38,14 +39,14 @@ type reading struct {
 
 // listener finds out the states of the links from the members' metrics.
 type listener struct {
-	rows     Rows
+	rows     health.Rows
 	readings map[member.MemberID][]reading // the readings of each member that offers metrics, oldest first
 }
 
 // readLinks sets the links of the rows, and what else only the metrics have. It reads them once or, with
 // forHeartbeats, until all links between serving members are confirmed or down. expectsLoss means that an earlier count
 // has found a dead link. It returns the leader, or nil.
-func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats, expectsLoss bool) (leader *Row) {
+func (i *Inspector) readLinks(ctx context.Context, rows health.Rows, forHeartbeats, expectsLoss bool) (leader *health.Row) {
 	l := &listener{rows: rows, readings: map[member.MemberID][]reading{}}
 	forHeartbeats = forHeartbeats && len(rows.Serving()) > 1 && rows[0].ID != 0 // without IDs, the metrics only show who leads
 	gracePeriod := max(silenceTime, time.Duration(len(rows)+2)*beat)            // each member makes the proof one beat longer
@@ -63,7 +64,7 @@ func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats, exp
 		}
 
 		inGracePeriod := time.Since(began) < gracePeriod
-		l.setLinks(func(from *Row) []Link { return l.heard(from, inGracePeriod) })
+		l.setLinks(func(from *health.Row) []health.Link { return l.heard(from, inGracePeriod) })
 		if len(l.readings) == 0 { // no member offers metrics
 			break
 		}
@@ -74,7 +75,7 @@ func (i *Inspector) readLinks(ctx context.Context, rows Rows, forHeartbeats, exp
 		// The usual interval is best for proving that a link is up. If one is probably dead, a reading that would come
 		// just too early to show that is put off.
 		next, disproof := asked.Add(readingInterval(time.Since(asked))), firstAnswered.Add(disproofSpan)
-		if (expectsLoss || rows.hasReportedLoss()) && next.Before(disproof) && disproof.Sub(next) < beat/2 {
+		if (expectsLoss || hasReportedLoss(rows)) && next.Before(disproof) && disproof.Sub(next) < beat/2 {
 			next = disproof
 		}
 		_ = clock.Sleep(ctx, time.Until(next))
@@ -89,7 +90,7 @@ func (l *listener) read(ctx context.Context, i *Inspector, isFirst bool) {
 	results := make([]*reading, len(l.rows))
 	var all sync.WaitGroup
 	for n, row := range l.rows {
-		if (isFirst && row.Answers() && row.knownID() != 0) || len(l.readings[row.knownID()]) > 0 {
+		if (isFirst && row.Answers() && knownID(&row) != 0) || len(l.readings[knownID(&row)]) > 0 {
 			all.Go(func() { results[n] = new(i.readMetricsOf(ctx, &l.rows[n])) })
 		}
 	}
@@ -99,7 +100,7 @@ func (l *listener) read(ctx context.Context, i *Inspector, isFirst bool) {
 		if r == nil || (isFirst && r.offersNoMetrics()) { // a member without readings isn't asked again
 			continue
 		}
-		id := l.rows[n].knownID()
+		id := knownID(&l.rows[n])
 		l.readings[id] = append(l.readings[id], *r)
 	}
 }
@@ -110,22 +111,22 @@ func (r *reading) offersNoMetrics() bool {
 }
 
 // readMetricsOf reads a member's metrics. If they aren't at its client URL, the row remembers where they are.
-func (i *Inspector) readMetricsOf(ctx context.Context, row *Row) reading {
+func (i *Inspector) readMetricsOf(ctx context.Context, row *health.Row) reading {
 	r := reading{asked: time.Now(), err: remote.ErrNoMetrics}
-	if !row.GRPCOnly || row.metricsURL != "" {
-		r.Metrics, r.err = i.InteractiveDialer(row.serverName).Metrics(ctx, row.knownID(), cmp.Or(row.metricsURL, row.AnsweredAt))
+	if !row.GRPCOnly || row.MetricsURL != "" {
+		r.Metrics, r.err = i.InteractiveDialer(row.ServerName).Metrics(ctx, knownID(row), cmp.Or(row.MetricsURL, row.AnsweredAt))
 	}
 	if errors.Is(r.err, remote.ErrNoMetrics) {
-		if metrics, at := i.localMetrics(ctx, row.ID); metrics != nil {
-			r.Metrics, r.err, row.metricsURL = metrics, nil, at
+		if metrics, at := i.LocalMetrics(ctx, row.ID); metrics != nil {
+			r.Metrics, r.err, row.MetricsURL = metrics, nil, at
 		}
 	}
 	r.answered = time.Now()
 	return r
 }
 
-// localMetrics returns the metrics of a member that answers at one of MetricsURLs, or nil.
-func (i *Inspector) localMetrics(ctx context.Context, id member.MemberID) (_ remote.Metrics, at string) {
+// LocalMetrics returns the metrics of a member that answers at one of MetricsURLs, or nil.
+func (i *Inspector) LocalMetrics(ctx context.Context, id member.MemberID) (_ remote.Metrics, at string) {
 	if id == 0 { // any member's metrics would be accepted
 		return nil, ""
 	}
@@ -146,7 +147,7 @@ func (l *listener) latest(id member.MemberID) reading {
 }
 
 // setLinks sets the links of each member that offers metrics.
-func (l *listener) setLinks(linksOf func(from *Row) []Link) {
+func (l *listener) setLinks(linksOf func(from *health.Row) []health.Link) {
 	for n := range l.rows {
 		from := &l.rows[n]
 		switch last := l.latest(from.ID); {
@@ -158,51 +159,51 @@ func (l *listener) setLinks(linksOf func(from *Row) []Link) {
 		for k, link := range from.Links {
 			switch to := l.rows.ByID(link.To); {
 			case to.PeerNoTLS: // the connection is from before its URL was changed
-				from.Links[k].State = LinkDown
-			case link.State != LinkUp && (l.isStarting(from) || l.isStarting(to)):
-				from.Links[k].State = LinkUnconfirmed
+				from.Links[k].State = health.LinkDown
+			case link.State != health.LinkUp && (l.isStarting(from) || l.isStarting(to)):
+				from.Links[k].State = health.LinkUnconfirmed
 			}
 		}
 	}
 }
 
 // isStarting reports whether a member has just started, or has stopped answering since it was inspected.
-func (l *listener) isStarting(m *Row) bool {
+func (l *listener) isStarting(m *health.Row) bool {
 	last := l.latest(m.ID)
 	age := last.answered.Add(time.Duration(m.ClockOffset) * time.Second).Sub(last.Started())
 	return last.err != nil || (last.Metrics != nil && age < settleTime)
 }
 
 // reported returns a member's links as etcd reports them. A link that drops all packets may stay up for minutes.
-func (l *listener) reported(from *Row) []Link {
+func (l *listener) reported(from *health.Row) []health.Link {
 	return reportedLinks(from, l.rows, l.latest(from.ID).Metrics)
 }
 
-func reportedLinks(from *Row, all Rows, metrics remote.Metrics) []Link {
+func reportedLinks(from *health.Row, all health.Rows, metrics remote.Metrics) []health.Link {
 	links := unconfirmedLinks(from, all)
 	for n, link := range links {
-		links[n].State = LinkDown
+		links[n].State = health.LinkDown
 		if isUp, _ := metrics.Link(from.ID, link.To); isUp {
-			links[n].State = LinkUp
+			links[n].State = health.LinkUp
 		}
 	}
 	return links
 }
 
 // downIn returns the members to which the links are down.
-func downIn(links []Link) (ids []member.MemberID) {
+func downIn(links []health.Link) (ids []member.MemberID) {
 	for _, link := range links {
-		if link.State == LinkDown {
+		if link.State == health.LinkDown {
 			ids = append(ids, link.To)
 		}
 	}
 	return ids
 }
 
-func unconfirmedLinks(from *Row, all Rows) (links []Link) {
+func unconfirmedLinks(from *health.Row, all health.Rows) (links []health.Link) {
 	for _, to := range all {
 		if to.ID != from.ID && to.ID != 0 {
-			links = append(links, Link{to.ID, LinkUnconfirmed})
+			links = append(links, health.Link{To: to.ID, State: health.LinkUnconfirmed})
 		}
 	}
 	return links
@@ -211,14 +212,14 @@ func unconfirmedLinks(from *Row, all Rows) (links []Link) {
 // isSettled reports whether no link from a serving voter to a serving member is unconfirmed.
 func (l *listener) isSettled() bool {
 	serving := l.rows.Serving()
-	return !slices.ContainsFunc(serving.Voters(), func(from Row) bool {
-		return slices.ContainsFunc(serving, func(to Row) bool { return from.link(to.ID) == LinkUnconfirmed })
+	return !slices.ContainsFunc(serving.Voters(), func(from health.Row) bool {
+		return slices.ContainsFunc(serving, func(to health.Row) bool { return from.LinkTo(to.ID) == health.LinkUnconfirmed })
 	})
 }
 
 // finish adds the quotas and the leader's links to the rows, and returns the leader, or nil.
-func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
-	leads := func(m *Row) bool { return l.latest(m.knownID()).IsLeader() }
+func (l *listener) finish(ctx context.Context, i *Inspector) (leader *health.Row) {
+	leads := func(m *health.Row) bool { return l.latest(knownID(m)).IsLeader() }
 	leaders := l.rows.Serving().Where(leads)
 	if len(leaders) > 1 { // the leader may just have changed
 		l.read(ctx, i, false)
@@ -228,17 +229,17 @@ func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
 	for n := range l.rows {
 		row := &l.rows[n]
 		if row.DBQuota == 0 { // the status only has it since etcd 3.6.6
-			row.DBQuota = l.latest(row.knownID()).Quota()
+			row.DBQuota = l.latest(knownID(row)).Quota()
 		}
-		if size, inUse := l.latest(row.knownID()).DBSize(); row.NeedsUser && size > 0 {
+		if size, inUse := l.latest(knownID(row)).DBSize(); row.NeedsUser && size > 0 {
 			row.DBSize, row.DBInUse = size, inUse
 		}
 		row.CompactRevision = l.latest(row.ID).CompactRevision()
-		row.NotVoting = row.Role == RoleVoter && l.latest(row.ID).IsLearner() && !leads(row)
+		row.NotVoting = row.Role == health.RoleVoter && l.latest(row.ID).IsLearner() && !leads(row)
 
 		// Auth hides the status that names a member's leader. Several leaders are a split, which the judge finds by LeaderID.
 		if row.NeedsUser && len(leaders) > 1 && leaders.Has(row) {
-			row.LeaderID = row.knownID()
+			row.LeaderID = knownID(row)
 		}
 	}
 
@@ -249,9 +250,9 @@ func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
 		switch row := &l.rows[n]; {
 		case len(l.rows) == 1 || row == leader || !row.Serves: // only serving members other than the leader have a PeerLink
 		case leader == nil || len(leader.Links) == 0:
-			row.setPeerLink(LinkUnconfirmed, whyUnreadable(leader, l.rows, "the leader's client URL serves no /metrics"))
+			setPeerLink(row, health.LinkUnconfirmed, whyUnreadable(leader, l.rows, "the leader's client URL serves no /metrics"))
 		default:
-			row.setPeerLink(leader.link(row.ID), "")
+			setPeerLink(row, leader.LinkTo(row.ID), "")
 		}
 	}
 
@@ -263,15 +264,15 @@ func (l *listener) finish(ctx context.Context, i *Inspector) (leader *Row) {
 
 // findRunning sets Heard and GetsSnapshot for the members that don't serve. A link and a transfer both stay open if the
 // member is frozen or its machine is off, so they only count if the leader also gets messages from the member.
-func (l *listener) findRunning(ctx context.Context, i *Inspector, leader *Row) {
+func (l *listener) findRunning(ctx context.Context, i *Inspector, leader *health.Row) {
 	first := l.latest(leader.ID)
-	isOpen := func(m *Row) bool {
+	isOpen := func(m *health.Row) bool {
 		isUp, _ := first.Link(leader.ID, m.ID)
 		return isUp && !m.Serves && !m.Heard
 	}
 	for round := range snapshotRounds {
 		open := l.rows.Where(isOpen)
-		mayBeDelayed := slices.ContainsFunc(open, func(m Row) bool { return first.SendsSnapshot(m.ID) })
+		mayBeDelayed := slices.ContainsFunc(open, func(m health.Row) bool { return first.SendsSnapshot(m.ID) })
 		if len(open) == 0 || (round >= answerRounds && !mayBeDelayed) {
 			return
 		}

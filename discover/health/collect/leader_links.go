@@ -1,4 +1,4 @@
-package health
+package collect
 
 import (
 	"cmp"
@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -33,14 +34,14 @@ type leaderLinks struct {
 // leaderReading is the result of one request for the leader's metrics.
 type leaderReading struct {
 	at       time.Time
-	leader   Row // the leader's row, with its links and its quota
-	members  Rows
+	leader   health.Row // the leader's row, with its links and its quota
+	members  health.Rows
 	err      error
 	isTested bool // heartbeats were counted
 }
 
 // mark sets PeerLink and PeerLinkReason for the serving members other than the leader.
-func (l *leaderLinks) mark(ctx context.Context, inspector *Inspector, rows Rows) {
+func (l *leaderLinks) mark(ctx context.Context, inspector *Inspector, rows health.Rows) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.recordUnhealthy(rows)
@@ -52,7 +53,7 @@ func (l *leaderLinks) mark(ctx context.Context, inspector *Inspector, rows Rows)
 		}
 		if time.Since(l.last.at) >= metricsInterval {
 			if why := whyUnreadable(leader, rows, ""); why != "" {
-				row.setPeerLink(LinkUnconfirmed, why)
+				setPeerLink(row, health.LinkUnconfirmed, why)
 				continue
 			}
 			l.read(ctx, inspector, leader, rows)
@@ -67,7 +68,7 @@ func (l *leaderLinks) mark(ctx context.Context, inspector *Inspector, rows Rows)
 }
 
 // remember replaces the last reading with a deeper one. leader may be nil.
-func (l *leaderLinks) remember(leader *Row, rows Rows, isTested bool) {
+func (l *leaderLinks) remember(leader *health.Row, rows health.Rows, isTested bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if leader != nil && len(leader.Links) > 0 {
@@ -76,7 +77,7 @@ func (l *leaderLinks) remember(leader *Row, rows Rows, isTested bool) {
 	l.recordUnhealthy(rows)
 }
 
-func (l *leaderLinks) recordUnhealthy(rows Rows) {
+func (l *leaderLinks) recordUnhealthy(rows health.Rows) {
 	if l.lastUnhealthy == nil {
 		l.lastUnhealthy = map[member.MemberID]time.Time{}
 	}
@@ -89,9 +90,9 @@ func (l *leaderLinks) recordUnhealthy(rows Rows) {
 
 // whyUnreadable returns why it is useless to request the leader's metrics. If it knows no reason, it returns the
 // argument otherwise.
-func whyUnreadable(leader *Row, rows Rows, otherwise string) string {
+func whyUnreadable(leader *health.Row, rows health.Rows, otherwise string) string {
 	switch {
-	case leader == nil && slices.ContainsFunc(rows, func(r Row) bool { return r.NeedsUser }):
+	case leader == nil && slices.ContainsFunc(rows, func(r health.Row) bool { return r.NeedsUser }):
 		return "without a user, the leader is unknown"
 	case leader == nil:
 		return "the leader is unknown, or can't be reached from here"
@@ -104,7 +105,7 @@ func whyUnreadable(leader *Row, rows Rows, otherwise string) string {
 }
 
 // read replaces the last reading.
-func (l *leaderLinks) read(ctx context.Context, inspector *Inspector, leader *Row, rows Rows) {
+func (l *leaderLinks) read(ctx context.Context, inspector *Inspector, leader *health.Row, rows health.Rows) {
 	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
 	defer cancel()
 
@@ -123,15 +124,15 @@ func (l *leaderLinks) read(ctx context.Context, inspector *Inspector, leader *Ro
 	// A link is also down if the member has stopped since it was inspected.
 	var suspects []member.Member
 	for _, row := range rows.Serving() {
-		if l.last.leader.link(row.ID) == LinkDown {
-			suspects = append(suspects, member.Member{ID: row.ID, Name: row.Name, IsLearner: row.Role == RoleLearner, ClientURLs: []string{row.AnsweredAt}, ServerName: row.serverName})
+		if l.last.leader.LinkTo(row.ID) == health.LinkDown {
+			suspects = append(suspects, member.Member{ID: row.ID, Name: row.Name, IsLearner: row.Role == health.RoleLearner, ClientURLs: []string{row.AnsweredAt}, ServerName: row.ServerName})
 		}
 	}
 	l.recordUnhealthy(inspector.Inspect(ctx, suspects))
 }
 
 // apply sets what the last reading says about a serving member. leader is nil if it is unknown now.
-func (l *leaderLinks) apply(row, leader *Row) {
+func (l *leaderLinks) apply(row, leader *health.Row) {
 	last := &l.last
 	age := ""
 	if since := time.Since(last.at).Truncate(time.Second); since > 0 {
@@ -143,24 +144,24 @@ func (l *leaderLinks) apply(row, leader *Row) {
 		return
 	}
 	if reason := l.whyStale(row, isSameLeader); reason != "" {
-		row.setPeerLink(LinkUnconfirmed, reason+age)
+		setPeerLink(row, health.LinkUnconfirmed, reason+age)
 		return
 	}
 
 	// etcd may be wrong about a lost link, unless heartbeats or a wrong scheme have confirmed that.
-	state := last.leader.link(row.ID)
-	if state == LinkDown && !last.isTested && !last.members.ByID(row.ID).PeerNoTLS {
-		row.PeerLink, row.PeerLinkUntested = LinkDown, true
+	state := last.leader.LinkTo(row.ID)
+	if state == health.LinkDown && !last.isTested && !last.members.ByID(row.ID).PeerNoTLS {
+		row.PeerLink, row.PeerLinkUntested = health.LinkDown, true
 		row.PeerLinkReason = prose.F("etcd reports that the leader has lost its link to %s%s", strings.Join(row.PeerURLs, ", "), age)
 		return
 	}
-	row.setPeerLink(state, age)
+	setPeerLink(row, state, age)
 }
 
 // whyStale returns why the last reading doesn't hold for a member, or "".
-func (l *leaderLinks) whyStale(row *Row, isSameLeader bool) string {
+func (l *leaderLinks) whyStale(row *health.Row, isSameLeader bool) string {
 	last := &l.last
-	then, state := last.members.ByID(row.ID), last.leader.link(row.ID)
+	then, state := last.members.ByID(row.ID), last.leader.LinkTo(row.ID)
 	switch {
 	case last.err != nil:
 		return fmt.Sprintf("can't read the metrics of %s: %v", last.leader.Name, last.err)
@@ -168,7 +169,7 @@ func (l *leaderLinks) whyStale(row *Row, isSameLeader bool) string {
 		return "the leader has changed"
 	case then == nil:
 		return "it is new"
-	case !l.lastUnhealthy[row.ID].IsZero(), state == LinkUnconfirmed, state == LinkSilent, state == "":
+	case !l.lastUnhealthy[row.ID].IsZero(), state == health.LinkUnconfirmed, state == health.LinkSilent, state == "":
 		return "it was down or starting"
 	case !slices.Equal(row.PeerURLs, then.PeerURLs):
 		return "its peer URL has changed"
@@ -178,14 +179,14 @@ func (l *leaderLinks) whyStale(row *Row, isSameLeader bool) string {
 
 // setPeerLink sets the state of the leader's link to the member. detail is the age of the reading, or why the link
 // is unconfirmed.
-func (r *Row) setPeerLink(state, detail string) {
+func setPeerLink(r *health.Row, state, detail string) {
 	switch state {
-	case LinkUp:
-		r.PeerLink, r.PeerLinkReason = LinkUp, ""
-	case LinkDown:
-		r.PeerLink = LinkDown
+	case health.LinkUp:
+		r.PeerLink, r.PeerLinkReason = health.LinkUp, ""
+	case health.LinkDown:
+		r.PeerLink = health.LinkDown
 		r.PeerLinkReason = prose.F("the leader can't reach it at %s%s", strings.Join(r.PeerURLs, ", "), detail)
 	default:
-		r.PeerLink, r.PeerLinkReason = LinkUnconfirmed, prose.F("not confirmed that the leader can reach it: %s", cmp.Or(detail, "one of them has just started, or heartbeats are missing"))
+		r.PeerLink, r.PeerLinkReason = health.LinkUnconfirmed, prose.F("not confirmed that the leader can reach it: %s", cmp.Or(detail, "one of them has just started, or heartbeats are missing"))
 	}
 }

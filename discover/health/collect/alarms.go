@@ -1,4 +1,4 @@
-package health
+package collect
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"etcdops/discover/member"
+	"etcdops/discover/health"
 	"etcdops/discover/remote"
 )
 
@@ -30,23 +30,6 @@ const (
 
 var errHealthWrites = errors.New("its /health would add an entry to the log")
 
-// AlarmReading is what one member has said about the cluster's alarms.
-type AlarmReading struct {
-	Kind string    `json:"kind,omitempty"` // remote.AlarmNoSpace, remote.AlarmCorrupt, or "" if there is no alarm
-	At   time.Time `json:"at"`             // when the member was asked
-}
-
-// history returns what a reading, which may be nil, says about whether the cluster is free of alarms.
-func (r *AlarmReading) history() member.History {
-	switch {
-	case r == nil:
-		return member.History{}
-	case r.Kind == "":
-		return member.History{Good: r.At}
-	}
-	return member.History{FirstBad: r.At, LastBad: r.At}
-}
-
 // AlarmSource is a client URL at which the alarms can be read.
 type AlarmSource struct {
 	URL        string
@@ -56,20 +39,20 @@ type AlarmSource struct {
 }
 
 // HiddenAlarms returns one of the serving voters if auth hides the alarms at all of them. Otherwise, it returns nil.
-func (rs Rows) HiddenAlarms() *AlarmSource {
+func HiddenAlarms(rs health.Rows) *AlarmSource {
 	serving := rs.Voters().Serving()
-	if len(serving) == 0 || len(serving.Where((*Row).HasStatus)) > 0 {
+	if len(serving) == 0 || len(serving.Where((*health.Row).HasStatus)) > 0 {
 		return nil
 	}
 	m := serving[rand.N(len(serving))]
-	return &AlarmSource{m.AnsweredAt, m.serverName, m.Version}
+	return &AlarmSource{m.AnsweredAt, m.ServerName, m.Version}
 }
 
 // ReadAlarm asks a member for an alarm, apart from one kind, which may be "". That needs neither a user nor a quorum.
-func (i *Inspector) ReadAlarm(ctx context.Context, at AlarmSource, exclude string) (*AlarmReading, error) {
+func (i *Inspector) ReadAlarm(ctx context.Context, at AlarmSource, exclude string) (*health.AlarmReading, error) {
 	ctx, cancel := context.WithTimeout(ctx, alarmTimeout)
 	defer cancel()
-	reading := &AlarmReading{At: time.Now()}
+	reading := &health.AlarmReading{At: time.Now()}
 	dialer := i.Dialer(at.ServerName)
 
 	if at.version == "" {
@@ -90,7 +73,7 @@ func (i *Inspector) ReadAlarm(ctx context.Context, at AlarmSource, exclude strin
 		at.version = probed.Version
 	}
 
-	if minor := MinorOf(at.version); minor < firstWithoutV2 {
+	if minor := health.MinorOf(at.version); minor < firstWithoutV2 {
 		// Without the last slash, a proxy at that URL would report that its clients need the v2 API.
 		v2, err := dialer.Get(ctx, at.URL, "/v2/members/")
 		if err != nil || v2.Status != http.StatusNotFound || minor < firstWithQuietHealth {

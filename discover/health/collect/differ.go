@@ -1,9 +1,10 @@
-package health
+package collect
 
 import (
 	"context"
 	"slices"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 )
 
@@ -12,20 +13,20 @@ const loadMargin = 100
 
 // confirm asks all members again if their answers contradict each other, because they weren't given at the
 // same moment. It sets DataDiffers if both answers show that, and keeps only those leaders that were named twice.
-func (i *Inspector) confirm(ctx context.Context, members []member.Member, rows Rows) {
-	if !slices.Contains(differing(rows), true) && len(rows.byLeader()) < 2 {
+func (i *Inspector) confirm(ctx context.Context, members []member.Member, rows health.Rows) {
+	if !slices.Contains(differing(rows), true) && len(rows.ByLeader()) < 2 {
 		return
 	}
 	first, second := slices.Clone(rows), i.Inspect(ctx, members)
 	for n := range second {
-		if first[n].laterRevision == 0 {
-			first[n].laterRevision = second[n].Revision
+		if first[n].LaterRevision == 0 {
+			first[n].LaterRevision = second[n].Revision
 		}
 	}
 	was, is := differing(first), differing(second)
 	for n, again := range second {
 		if was[n] && is[n] {
-			rows[n].Problem = DataDiffers
+			rows[n].Problem = health.DataDiffers
 		}
 
 		// Another leader in the second answer means an election, not a split.
@@ -37,7 +38,7 @@ func (i *Inspector) confirm(ctx context.Context, members []member.Member, rows R
 }
 
 // differing reports for each member whether it is blamed for differing data. If only two members are compared, both are.
-func differing(rows Rows) []bool {
+func differing(rows health.Rows) []bool {
 	conflicts, maxConflicts := make([]int, len(rows)), 0
 	for a := range rows {
 		for b := range rows {
@@ -70,16 +71,16 @@ func differing(rows Rows) []bool {
 // etcd doesn't read a status in one step, but the revision first (server/etcdserver/api/v3rpc/maintenance.go).
 // So a's revision comes from entries up to its committed index, but b may have applied entries that its
 // revision doesn't show yet. A later revision of b includes them.
-func isAhead(a, b *Row) bool {
+func isAhead(a, b *health.Row) bool {
 	if a.RaftAppliedIndex == 0 || b.RaftAppliedIndex == 0 {
 		return false
 	}
 	committed := max(a.RaftIndex, a.RaftAppliedIndex)
 	leadInLog := max(int64(committed)-int64(b.RaftAppliedIndex), 0)
 
-	revisionOfB := max(b.Revision, b.laterRevision)
+	revisionOfB := max(b.Revision, b.LaterRevision)
 	hasLoad := a.RaftAppliedIndex != b.RaftAppliedIndex // in an idle cluster, all members have applied the same entries
-	if hasLoad && b.laterRevision == 0 {                // b's revision may be outdated, and there is no later one
+	if hasLoad && b.LaterRevision == 0 {                // b's revision may be outdated, and there is no later one
 		revisionOfB += loadMargin
 	}
 	leadInRevisions := a.Revision - revisionOfB

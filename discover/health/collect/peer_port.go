@@ -1,4 +1,4 @@
-package health
+package collect
 
 import (
 	"bytes"
@@ -15,6 +15,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
@@ -28,14 +29,14 @@ const (
 
 // peerAnswer is what a peer port shows. etcd answers there even without a quorum, and before it serves clients.
 type peerAnswer struct {
-	Runs        bool             // etcd has answered, or a process has begun a TLS handshake that this machine can't complete
-	ClusterID   member.ClusterID // 0 if it is unknown
-	HasServed   bool             // whether the answering cluster has stored a client URL, so it has had a quorum
-	Members     []member.Member  // the members of the answering cluster
-	NoTLS       bool             // the URL is https, but the answer wasn't
-	OnlyTLS     bool             // the URL is http, but the port speaks TLS
-	Certificate *Certificate     // the port's certificate, which a server shows before it asks for the client's
-	Err         error            // the error from the last URL that was asked
+	Runs        bool                // etcd has answered, or a process has begun a TLS handshake that this machine can't complete
+	ClusterID   member.ClusterID    // 0 if it is unknown
+	HasServed   bool                // whether the answering cluster has stored a client URL, so it has had a quorum
+	Members     []member.Member     // the members of the answering cluster
+	NoTLS       bool                // the URL is https, but the answer wasn't
+	OnlyTLS     bool                // the URL is http, but the port speaks TLS
+	Certificate *health.Certificate // the port's certificate, which a server shows before it asks for the client's
+	Err         error               // the error from the last URL that was asked
 }
 
 // askPeerPort asks one peer URL after another, until etcd answers.
@@ -86,7 +87,7 @@ func withTLS(url string) string    { return strings.Replace(url, ":", "s:", 1) }
 func withoutTLS(url string) string { return strings.Replace(url, "s:", ":", 1) }
 
 // inspect asks a member at its client URLs and, unless it answers there, at its peer port.
-func (i *Inspector) inspect(ctx context.Context, m member.Member, members []member.Member) Row {
+func (i *Inspector) inspect(ctx context.Context, m member.Member, members []member.Member) health.Row {
 	if !canAskPeerPort(m, members) {
 		return i.askClientURLs(ctx, m, members)
 	}
@@ -97,7 +98,7 @@ func (i *Inspector) inspect(ctx context.Context, m member.Member, members []memb
 	defer time.AfterFunc(clientHeadStart, func() { askPeer() }).Stop()
 	row := i.askClientURLs(ctx, m, members)
 	if !row.Answers() {
-		row.addPeerAnswer(askPeer(), m.ClusterID)
+		addPeerAnswer(&row, askPeer(), m.ClusterID)
 		row.WasFork = i.Marks != nil && i.Marks.IsFork(m.ID)
 	}
 	return row
@@ -118,9 +119,9 @@ func canAskPeerPort(m member.Member, members []member.Member) bool {
 }
 
 // addPeerAnswer is for a member of this cluster that hasn't answered at a client URL.
-func (r *Row) addPeerAnswer(a peerAnswer, cluster member.ClusterID) {
+func addPeerAnswer(r *health.Row, a peerAnswer, cluster member.ClusterID) {
 	r.PeerCertificate, r.PeerNoTLS, r.PeerOnlyTLS = a.Certificate, a.NoTLS, a.OnlyTLS
-	r.PeerClosed = connectionProblem(a.Err) == Stopped
+	r.PeerClosed = connectionProblem(a.Err) == health.Stopped
 	switch problem := connectionProblem(a.Err); {
 	case cluster != 0 && a.ClusterID != 0 && (a.ClusterID != cluster || r.IsFork):
 		if r.OtherClusterID == 0 {
@@ -131,20 +132,20 @@ func (r *Row) addPeerAnswer(a peerAnswer, cluster member.ClusterID) {
 	case a.Runs:
 		// A TLS handshake alone doesn't show the cluster. It may be from the other cluster that has answered at the client URL.
 		r.PeerAnswers = a.ClusterID != 0 || r.OtherClusterID == 0
-	case r.LocalURL && (problem == Stopped || problem == NoConnection || problem == Hangs):
+	case r.LocalURL && (problem == health.Stopped || problem == health.NoConnection || problem == health.Hangs):
 		r.Problem, r.Reason = problem, "at its peer port: "+remote.Cause(a.Err)
 	}
 }
 
 // readPeerCertificates sets the peer certificates of the members that have answered, once for each row. The others
 // already have theirs.
-func (i *Inspector) readPeerCertificates(ctx context.Context, rows Rows) {
+func (i *Inspector) readPeerCertificates(ctx context.Context, rows health.Rows) {
 	var all sync.WaitGroup
 	for n := range rows {
-		if row := &rows[n]; row.Answers() && !row.isPeerAsked {
-			row.isPeerAsked = true
+		if row := &rows[n]; row.Answers() && !row.IsPeerAsked {
+			row.IsPeerAsked = true
 			all.Go(func() {
-				a := i.askPeerPort(ctx, securePeerURLs(row.PeerURLs))
+				a := i.askPeerPort(ctx, member.SecureURLs(row.PeerURLs))
 				row.PeerCertificate, row.PeerNoTLS = a.Certificate, a.NoTLS
 			})
 		}
@@ -153,33 +154,25 @@ func (i *Inspector) readPeerCertificates(ctx context.Context, rows Rows) {
 }
 
 // findPeerTLS sets PeerOnlyTLS for the members that have answered, but have no leader or can't be reached by others.
-func (i *Inspector) findPeerTLS(ctx context.Context, rows Rows) {
+func (i *Inspector) findPeerTLS(ctx context.Context, rows health.Rows) {
 	var all sync.WaitGroup
-	unlinked := rows.Answering().Where(func(m *Row) bool {
-		return m.Problem == NoLeader || slices.ContainsFunc(rows, func(other Row) bool { return other.link(m.ID) == LinkDown })
+	unlinked := rows.Answering().Where(func(m *health.Row) bool {
+		return m.Problem == health.NoLeader || slices.ContainsFunc(rows, func(other health.Row) bool { return other.LinkTo(m.ID) == health.LinkDown })
 	})
 	for n := range rows {
-		if row := &rows[n]; unlinked.Has(row) && len(securePeerURLs(row.PeerURLs)) == 0 {
+		if row := &rows[n]; unlinked.Has(row) && len(member.SecureURLs(row.PeerURLs)) == 0 {
 			all.Go(func() { row.PeerOnlyTLS = i.askPeerPort(ctx, row.PeerURLs).OnlyTLS })
 		}
 	}
 	all.Wait()
 }
 
-func describePeer(c *x509.Certificate, peerURL string) *Certificate {
+func describePeer(c *x509.Certificate, peerURL string) *health.Certificate {
 	host, _ := member.HostPort([]string{peerURL})
-	return &Certificate{
+	return &health.Certificate{
 		NotBefore: c.NotBefore, NotAfter: c.NotAfter, OtherName: c.VerifyHostname(host) != nil, Issuer: remote.Excerpt(c.Issuer.String()),
 		Doubtful: slices.Equal(c.ExtKeyUsage, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}),
 		// See SelfCert in client/pkg/transport/listener.go.
 		AutoTLS: bytes.Equal(c.RawIssuer, c.RawSubject) && slices.Equal(c.Subject.Organization, []string{"etcd"}) && c.Subject.CommonName == "",
 	}
-}
-
-// securePeerURLs returns the URLs that use TLS.
-func securePeerURLs(urls []string) []string {
-	return slices.DeleteFunc(slices.Clone(urls), func(raw string) bool {
-		u, err := member.ParseURL(raw)
-		return err != nil || !member.IsSecure(u)
-	})
 }

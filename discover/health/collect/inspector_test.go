@@ -1,11 +1,10 @@
-package health
+package collect
 
 import (
 	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"runtime/debug"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -14,6 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/fake"
@@ -26,7 +26,6 @@ const (
 
 func TestMain(m *testing.M) {
 	fake.OnlyLoopback()
-	debug.SetGCPercent(1000) // the random clusters make much garbage, and the live heap is small
 	m.Run()
 }
 
@@ -130,9 +129,9 @@ func TestInspectUnreachableMembers(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			inspector := &Inspector{Access: remote.Access{DialTimeout: time.Minute}}
-			var rows Rows
+			var rows health.Rows
 			synctest.Test(t, func(t *testing.T) { rows = inspector.Inspect(t.Context(), []member.Member{test.member}) })
-			if row := rows[0]; row.Status != test.status || !strings.Contains(row.Reason, test.reason) || row.DBSize != DBSizeUnknown {
+			if row := rows[0]; row.Status != test.status || !strings.Contains(row.Reason, test.reason) || row.DBSize != health.DBSizeUnknown {
 				t.Errorf("got %s, %q", row.Status, row.Reason)
 			}
 		})
@@ -156,7 +155,7 @@ func TestInspectSilentURLs(t *testing.T) {
 			fake.Leader(clusterA).Serve(t, "m1:2379")
 			rows := new(Inspector).inspectList(t.Context(), member.List{
 				Members: []member.Member{{ID: 1, Name: "m1", ClientURLs: c.urls}}, Fallbacks: []member.Member{{Name: "given", ClientURLs: []string{c.fallback}}},
-			}, DepthStatus)
+			}, health.DepthStatus)
 			if took := time.Since(start); len(rows) != 1 || rows[0].Status != c.status || took != c.took {
 				t.Errorf("%v: got %+v after %v", c, rows, took)
 			}
@@ -183,7 +182,7 @@ func TestInspectDuringElection(t *testing.T) {
 			m.Serve(t, name+":2379")
 			members = append(members, member.Member{ID: member.MemberID(id), Name: name, ClientURLs: []string{"http://" + name + ":2379"}})
 		}
-		v := Judge(Evidence{Members: new(Inspector).inspectList(t.Context(), member.List{Members: members}, DepthStatus)})
+		v := health.Judge(health.Evidence{Members: new(Inspector).inspectList(t.Context(), member.List{Members: members}, health.DepthStatus)})
 		if leader := v.Members.Leader(); v.Healthy != 2 || leader == nil || leader.Name != "m2" || v.Members[2].Heard {
 			t.Errorf("got %q, with the leader %v", v, leader)
 		}
@@ -201,7 +200,7 @@ func TestInspectHiddenLeader(t *testing.T) {
 			m.Serve(t, "m1:2379")
 			rows := new(Inspector).inspectList(t.Context(), member.List{Members: []member.Member{
 				{ID: 1, Name: "m1", ClientURLs: []string{"http://m1:2379"}}, {ID: 2, Name: "m2", ClientURLs: []string{fake.SilentURL}},
-			}}, DepthStatus)
+			}}, health.DepthStatus)
 			if rows[1].Heard != want {
 				t.Errorf("status in term %d, read in term 7: got %t", statusTerm, rows[1].Heard)
 			}

@@ -1,4 +1,4 @@
-package health
+package collect
 
 import (
 	"context"
@@ -11,32 +11,33 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/fake"
 )
 
 func TestDiffering(t *testing.T) {
-	at := func(committed, applied uint64, revision, later int64) Row {
-		return Row{RaftIndex: committed, RaftAppliedIndex: applied, Revision: revision, laterRevision: later}
+	at := func(committed, applied uint64, revision, later int64) health.Row {
+		return health.Row{RaftIndex: committed, RaftAppliedIndex: applied, Revision: revision, LaterRevision: later}
 	}
 	same := at(1000, 1000, 500, 500)
 	for name, test := range map[string]struct {
-		rows Rows
+		rows health.Rows
 		want string
 	}{
-		"equal":                            {Rows{same, same, same}, "[false false false]"},
-		"one is behind":                    {Rows{same, same, at(900, 900, 400, 400)}, "[false false false]"},
-		"entries that change nothing":      {Rows{same, same, at(900, 900, 500, 500)}, "[false false false]"},
-		"applied after the revision":       {Rows{same, same, at(1000, 1000, 480, 510)}, "[false false false]"},
-		"loading a snapshot":               {Rows{same, same, at(1000, 10, 500, 0)}, "[false false false]"},
-		"busy, and no later revision":      {Rows{at(1000, 1000, 500, 0), at(990, 990, 470, 0)}, "[false false]"},
-		"unknown":                          {Rows{same, same, {Revision: 7}}, "[false false false]"},
-		"a write is missing":               {Rows{same, same, at(1000, 1000, 499, 499)}, "[false false true]"},
-		"and there is no later revision":   {Rows{same, same, at(1000, 1000, 499, 0)}, "[false false true]"},
-		"further apart than their indexes": {Rows{at(900, 900, 399, 399), same, same}, "[true false false]"},
-		"behind, with a higher revision":   {Rows{at(900, 900, 501, 501), same, same}, "[true false false]"},
-		"no majority":                      {Rows{same, at(1000, 1000, 499, 499)}, "[true true]"},
+		"equal":                            {health.Rows{same, same, same}, "[false false false]"},
+		"one is behind":                    {health.Rows{same, same, at(900, 900, 400, 400)}, "[false false false]"},
+		"entries that change nothing":      {health.Rows{same, same, at(900, 900, 500, 500)}, "[false false false]"},
+		"applied after the revision":       {health.Rows{same, same, at(1000, 1000, 480, 510)}, "[false false false]"},
+		"loading a snapshot":               {health.Rows{same, same, at(1000, 10, 500, 0)}, "[false false false]"},
+		"busy, and no later revision":      {health.Rows{at(1000, 1000, 500, 0), at(990, 990, 470, 0)}, "[false false]"},
+		"unknown":                          {health.Rows{same, same, {Revision: 7}}, "[false false false]"},
+		"a write is missing":               {health.Rows{same, same, at(1000, 1000, 499, 499)}, "[false false true]"},
+		"and there is no later revision":   {health.Rows{same, same, at(1000, 1000, 499, 0)}, "[false false true]"},
+		"further apart than their indexes": {health.Rows{at(900, 900, 399, 399), same, same}, "[true false false]"},
+		"behind, with a higher revision":   {health.Rows{at(900, 900, 501, 501), same, same}, "[true false false]"},
+		"no majority":                      {health.Rows{same, at(1000, 1000, 499, 499)}, "[true true]"},
 	} {
 		if got := fmt.Sprint(differing(test.rows)); got != test.want {
 			t.Errorf("%s: got %s, want %s", name, got, test.want)
@@ -50,9 +51,9 @@ func TestDifferingIsAskedTwice(t *testing.T) {
 	for name, test := range map[string]struct {
 		first, second int64 // m2's revisions
 		requests      int64
-		want          Code
+		want          health.Code
 	}{
-		"equal": {5, 5, 3, ""}, "once": {9, 5, 6, ""}, "twice": {9, 9, 6, DataDiffers},
+		"equal": {5, 5, 3, ""}, "once": {9, 5, 6, ""}, "twice": {9, 9, 6, health.DataDiffers},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -76,7 +77,7 @@ func TestDifferingIsAskedTwice(t *testing.T) {
 				}
 				fakes[1].Answer.Header.Revision = test.first
 				fake.DialPipes(t, dialers)
-				rows := new(Inspector).inspectList(t.Context(), member.List{Members: members}, DepthStatus)
+				rows := new(Inspector).inspectList(t.Context(), member.List{Members: members}, health.DepthStatus)
 				if got := fakes[0].Requests.Load(); got != test.requests || rows[1].Problem != test.want || rows[1].Status != member.Healthy {
 					t.Errorf("%d requests, %+v", got, rows[1])
 				}

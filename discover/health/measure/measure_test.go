@@ -1,4 +1,4 @@
-package health
+package measure
 
 import (
 	"context"
@@ -12,15 +12,21 @@ import (
 	"testing"
 	"time"
 
+	"etcdops/discover/health/collect"
 	"etcdops/discover/member"
 	"etcdops/scripts/testkit/fake"
 )
 
+func TestMain(m *testing.M) {
+	fake.OnlyLoopback()
+	m.Run()
+}
+
 // metricsPages returns parts of two pages /metrics of a real member, from before and after some writes.
 func metricsPages(t *testing.T, version string) (first, second string) {
 	t.Helper()
-	a, errA := os.ReadFile("../../testdata/metrics/etcd-" + version + "-first.txt")
-	b, errB := os.ReadFile("../../testdata/metrics/etcd-" + version + "-second.txt")
+	a, errA := os.ReadFile("../../../testdata/metrics/etcd-" + version + "-first.txt")
+	b, errB := os.ReadFile("../../../testdata/metrics/etcd-" + version + "-second.txt")
 	if err := errors.Join(errA, errB); err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +70,7 @@ func TestMeasureRealPages(t *testing.T) {
 		},
 	} {
 		first, second := metricsPages(t, tc.version)
-		m, err := new(Inspector).Measure(t.Context(), member.List{Members: []member.Member{
+		m, err := Run(t.Context(), new(collect.Inspector), member.List{Members: []member.Member{
 			{ID: tc.peer, Name: "m2", ClientURLs: []string{fake.RefusingURL(t)}},
 			{ID: tc.id, Name: "m1", ClientURLs: []string{servePages(t, first, second)}, PeerURLs: []string{"https://[::1]:2380"}},
 		}}, time.Millisecond)
@@ -104,7 +110,7 @@ func TestMeasureReasons(t *testing.T) {
 		if tc.fallback != "" {
 			list.Fallbacks = []member.Member{{ID: id, Name: "m1", ClientURLs: []string{tc.fallback}}}
 		}
-		m, err := new(Inspector).Measure(t.Context(), list, time.Millisecond)
+		m, err := Run(t.Context(), new(collect.Inspector), list, time.Millisecond)
 		if row := m.Members[0]; err != nil || row.Measured != (tc.want == "") || !strings.HasPrefix(row.Reason, tc.want) {
 			t.Errorf("%s: %v, %+v", name, err, row)
 		}
@@ -116,7 +122,7 @@ func TestMeasureEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	list := member.List{Members: []member.Member{{Name: "m1", ClientURLs: []string{servePages(t, first)}}}}
-	if _, err := new(Inspector).Measure(ctx, list, time.Hour); !errors.Is(err, context.DeadlineExceeded) {
+	if _, err := Run(ctx, new(collect.Inspector), list, time.Hour); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("got %v", err)
 	}
 }
