@@ -91,7 +91,7 @@ func toRecord(t *testing.T, current surface) []string {
 
 func TestReleaseRecordsOnlyShownJSON(t *testing.T) {
 	shown := []string{"command etcdops backup", "json GET /health .health string", "json proxy members .writes boolean", "value of state = good"}
-	current := surface{"json proxy members .depth string": true, "value of depth = look": true}
+	current := surface{"json proxy members .depth string": true, "value of depth = links": true}
 	for _, line := range shown {
 		current[line] = true
 	}

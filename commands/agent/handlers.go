@@ -226,7 +226,7 @@ func (h *handlers) collectLast(ctx context.Context, inspector *collect.Inspector
 	var foreign []member.Foreign
 	var asking sync.WaitGroup
 	mayBeStray := len(list.Members) == 1 // a member that has lost its data runs as a cluster of one
-	if (r.Depth != health.DepthNear && r.Depth != health.DepthStatus) || mayBeStray {
+	if r.Depth > health.DepthStatus || mayBeStray {
 		asking.Go(func() { foreign = h.follower.Foreign(ctx, list, inspector.Login, r.IsQuick) })
 	}
 	evidence := h.collector.Collect(ctx, inspector, list, r.Depth)

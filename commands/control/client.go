@@ -70,7 +70,7 @@ func (c *Client) Report(ctx context.Context) (*admin.Report, error) {
 // Members makes the agent collect evidence. The user may be empty.
 func (c *Client) Members(ctx context.Context, r MembersRequest) (*Members, error) {
 	route := MembersRoute
-	if r.Depth != health.DepthNear && r.Depth != health.DepthStatus {
+	if r.Depth > health.DepthStatus {
 		route.timeout = heartbeatsTimeout
 	}
 	return route.call(ctx, c, r)

@@ -38,7 +38,7 @@ func (r *run) showPlan() {
 	for _, risk := range r.result.Risks {
 		r.sayf("%s", r.env.Err.Warn.Sprint(r.describeRisk(risk)))
 	}
-	if gaps := health.NotChecked(r.cluster.Unchecked, health.NotListened, health.FormerURLs, health.PeerPortClosed, health.PeerTrust); gaps != "" {
+	if gaps := health.NotChecked(r.cluster.Unchecked, health.HeartbeatsNotAsked, health.FormerURLs, health.PeerPortClosed, health.PeerTrust); gaps != "" {
 		r.sayf("%s", gaps)
 	}
 	if !r.DryRun {

@@ -92,29 +92,6 @@ type Own struct {
 	Start []string `json:"start,omitempty"`
 }
 
-// Depth says how much is asked. Each depth includes the earlier depths.
-type Depth string
-
-// The depths.
-const (
-	// DepthStatus gets each member's status and one read, and the leader's links at most once a minute. All
-	// machines may poll at this depth. A link that is down at this depth may work.
-	DepthStatus Depth = "glance"
-	// DepthLinks also gets the links and peer certificates of all members, unless they were read within five seconds.
-	// The collector uses DepthHeartbeats instead if etcd reports a link between serving members as down, and while it
-	// knows of a link that only that depth finds dead.
-	DepthLinks Depth = "look"
-	// DepthFreshLinks is like DepthLinks, but always reads the links, because scripts act on the result.
-	DepthFreshLinks Depth = "check"
-	// DepthHeartbeats also waits 3 to 15 s for the links' heartbeats, and for the links of a member
-	// that has just started. If a member changes meanwhile, it starts over once.
-	DepthHeartbeats Depth = "listen"
-)
-
-// DepthNear is less than all others, and no report has it. It gets each member's status and one read, and is only good
-// for choosing an endpoint: once a voter serves, a member that hasn't accepted the connection gets NoConnection.
-const DepthNear Depth = "near"
-
 // Limit says why a caller who can only ask a proxy doesn't know the other members.
 type Limit int
 

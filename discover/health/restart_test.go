@@ -15,7 +15,7 @@ func TestMayRestart(t *testing.T) {
 		"3; all uncounted":                "links_unknown yes",
 		"3; all ambiguous":                "links_unknown yes",
 		"3; m2 ambiguous":                 "yes yes",
-		"3; all look":                     "links_unknown yes",
+		"3; all depth-links":              "links_unknown yes",
 		"3; m2 local; m3 local":           "links_unknown yes",
 		"3; m1 local; all no-metrics":     "links_unknown yes",
 		"3; m2 no-metrics; m3 down m2":    "link_down yes",

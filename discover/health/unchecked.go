@@ -21,20 +21,20 @@ type Gap string
 
 // The gaps.
 const (
-	NotAsked       Gap = "not_asked"         // the depth was DepthStatus
-	NoMetrics      Gap = "links"             // these members don't show their links
-	NoStatus       Gap = "status"            // these members run, but their client URLs only work on their own machines
-	OldList        Gap = "member_list"       // see Evidence.OldList and Evidence.ListUnconfirmed
-	WhoseData      Gap = "data"              // the alarm CORRUPT doesn't say whose data is wrong
-	NotListened    Gap = "silent_links"      // the depth wasn't DepthHeartbeats, so a link that drops all packets may count as up
-	NoHeartbeats   Gap = "heartbeats"        // the same at DepthHeartbeats: see Row.Uncounted
-	PeerPortClosed Gap = "peer_certificates" // this machine can't reach these members' peer URLs
-	PeerTrust      Gap = "peer_trust"        // the members may have settings with which they accept these members' unusual certificates
-	NoUser         Gap = "alarms"            // with auth, a member only shows its alarms and its log to a user
-	NoLog          Gap = "revisions"         // the same, if /health has shown the alarms
-	NotProbed      Gap = "writes"            // a WriteProbe was wanted for these members' versions, but wasn't possible
-	FormerURLs     Gap = "former_members"    // see Evidence.NotNear
-	NoMembers      Gap = "members"           // see Limit
+	NotAsked           Gap = "not_asked"         // the depth was DepthStatus
+	NoMetrics          Gap = "links"             // these members don't show their links
+	NoStatus           Gap = "status"            // these members run, but their client URLs only work on their own machines
+	OldList            Gap = "member_list"       // see Evidence.OldList and Evidence.ListUnconfirmed
+	WhoseData          Gap = "data"              // the alarm CORRUPT doesn't say whose data is wrong
+	HeartbeatsNotAsked Gap = "silent_links"      // the depth wasn't DepthHeartbeats, so a link that drops all packets may count as up
+	NoHeartbeats       Gap = "heartbeats"        // the same at DepthHeartbeats: see Row.Uncounted
+	PeerPortClosed     Gap = "peer_certificates" // this machine can't reach these members' peer URLs
+	PeerTrust          Gap = "peer_trust"        // the members may have settings with which they accept these members' unusual certificates
+	NoUser             Gap = "alarms"            // with auth, a member only shows its alarms and its log to a user
+	NoLog              Gap = "revisions"         // the same, if /health has shown the alarms
+	NotProbed          Gap = "writes"            // a WriteProbe was wanted for these members' versions, but wasn't possible
+	FormerURLs         Gap = "former_members"    // see Evidence.NotNear
+	NoMembers          Gap = "members"           // see Limit
 )
 
 // unchecked returns the evidence that a claim lacks. The claim depends on the data and the certificates of members, and
@@ -61,7 +61,7 @@ func (v *Verdict) unchecked(members, linked Rows) (gaps []Unchecked) {
 		add(NoMetrics, linked.Answering().Without(read...))
 		add(NoHeartbeats, read.Where(func(m *Row) bool { return m.Uncounted }))
 		if depth != DepthHeartbeats {
-			add(NotListened, read)
+			add(HeartbeatsNotAsked, read)
 		}
 		add(PeerPortClosed, members.Where(func(m *Row) bool {
 			return len(v.Members) > 1 && m.PeerCertificate == nil && !m.PeerNoTLS && len(member.SecureURLs(m.PeerURLs)) > 0
@@ -140,7 +140,7 @@ func (v *Verdict) describeGap(code Gap, members Rows) string {
 		return "whether members were added or removed, because the list can't be refreshed"
 	case WhoseData:
 		return "whose data is wrong, because the alarm doesn't say"
-	case NotListened:
+	case HeartbeatsNotAsked:
 		return "packet loss"
 	case NoHeartbeats:
 		return "whether links of " + names + " drop all packets, because etcd's version or --raft-read-timeout is unusual"

@@ -183,9 +183,9 @@ func (v *Verdict) routineGaps() []Gap {
 	case v.Survives > 0, isPassedCheck: // both are claims
 		return []Gap{NoUser}
 	case v.maySurviveLoss(): // NotAsked explains why there is no claim
-		return []Gap{NoUser, NoLog, NotListened}
+		return []Gap{NoUser, NoLog, HeartbeatsNotAsked}
 	}
-	return []Gap{NoUser, NoLog, NotListened, NotAsked}
+	return []Gap{NoUser, NoLog, HeartbeatsNotAsked, NotAsked}
 }
 
 func describeLearners(ailing Rows) string {

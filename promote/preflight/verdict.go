@@ -43,7 +43,7 @@ func (c *check) refuseProblems(leaving member.MemberID) {
 		}
 	}
 
-	if gaps := health.NotChecked(c.verdict.Unchecked, health.NotListened, health.NoUser); gaps != "" {
+	if gaps := health.NotChecked(c.verdict.Unchecked, health.HeartbeatsNotAsked, health.NoUser); gaps != "" {
 		c.note("%s", gaps)
 	}
 }

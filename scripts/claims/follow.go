@@ -120,12 +120,12 @@ func (f *follower) follow(ctx context.Context) error {
 	return f.withScreen(ctx, failure{endless, fmt.Sprintf("%d steps weren't enough", maxSteps)})
 }
 
-// listenOnce makes --check count heartbeats, without asking again.
-const listenOnce = "--wait=0s"
+// heartbeatsOnce makes --check count heartbeats, without asking again.
+const heartbeatsOnce = "--wait=0s"
 
 // withScreen keeps what a person would see now, and returns err.
 func (f *follower) withScreen(ctx context.Context, err error) error {
-	screen, _ := f.tool.run(ctx, "members", "--check", listenOnce)
+	screen, _ := f.tool.run(ctx, "members", "--check", heartbeatsOnce)
 	f.way.screen = screen.stdout + screen.stderr
 	return err
 }
@@ -139,7 +139,7 @@ func (f *follower) nextPage(ctx context.Context) (*page, error) {
 	for deadline, asked := time.Now().Add(adviceTimeout), 0; time.Now().Before(deadline) || asked < 5; asked++ {
 		p, err := f.tool.ask(ctx)
 		if err == nil && (p.needsCheck() || f.seen[p.state()]) {
-			p, err = f.tool.ask(ctx, "--check", listenOnce)
+			p, err = f.tool.ask(ctx, "--check", heartbeatsOnce)
 		}
 		if err != nil {
 			return nil, err

@@ -270,7 +270,7 @@ func (f *follower) openPeerPorts(ctx context.Context, p *page, named []*member) 
 	}
 	for began := time.Now(); err == nil && changed && (p.isCutOff(m) || len(p.Members) == 0) && time.Since(began) < reconnectTime; {
 		time.Sleep(settleTime)
-		p, err = f.tool.ask(ctx, "--check", listenOnce)
+		p, err = f.tool.ask(ctx, "--check", heartbeatsOnce)
 	}
 	if err != nil || !p.isCutOff(m) {
 		return changed, err

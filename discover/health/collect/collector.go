@@ -43,24 +43,24 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 		e.Limit = limitOf(e.Members)
 	}
 
-	mustListen := false
+	needsHeartbeats := false
 	switch {
 	case e.Limit != health.NoLimit: // only the proxy can be asked, so there are no links to read
 	case depth == health.DepthNear: // an endpoint is chosen without them
-	case depth == health.DepthHeartbeats, (depth == health.DepthLinks || depth == health.DepthFreshLinks) && c.knowsHiddenLoss():
-		mustListen = true
+	case depth == health.DepthHeartbeats, depth >= health.DepthLinks && c.knowsHiddenLoss():
+		needsHeartbeats = true
 	case depth == health.DepthFreshLinks:
 		c.read(ctx, i, e.Members, false)
-		mustListen = hasReportedLoss(e.Members)
+		needsHeartbeats = hasReportedLoss(e.Members)
 	case depth == health.DepthLinks:
 		c.readCached(ctx, i, e.Members)
-		mustListen = hasReportedLoss(e.Members)
+		needsHeartbeats = hasReportedLoss(e.Members)
 	default:
 		e.Depth = health.DepthStatus
 		c.leaderLinks.mark(ctx, i, e.Members)
 	}
-	if mustListen {
-		e.Depth, e.Members = health.DepthHeartbeats, c.listen(ctx, i, list, e.Members)
+	if needsHeartbeats {
+		e.Depth, e.Members = health.DepthHeartbeats, c.readHeartbeats(ctx, i, list, e.Members)
 	}
 
 	for n, m := range e.Members {
@@ -134,9 +134,9 @@ func (c *Collector) readCached(ctx context.Context, i *Inspector, rows health.Ro
 	}
 }
 
-// listen returns the rows with links that were confirmed by heartbeats. That takes seconds, so listen then asks the
+// readHeartbeats returns the rows with links that were confirmed by heartbeats. That takes seconds, so it then asks the
 // members again, and starts over if a member has changed.
-func (c *Collector) listen(ctx context.Context, i *Inspector, list member.List, rows health.Rows) health.Rows {
+func (c *Collector) readHeartbeats(ctx context.Context, i *Inspector, list member.List, rows health.Rows) health.Rows {
 	for range 2 {
 		c.read(ctx, i, rows, true)
 		if len(rows.Serving()) < 2 {

@@ -13,7 +13,7 @@ import (
 )
 
 // The advice for a member without TLS at its https peer URL must not change when a command is repeated.
-func TestSecondLookHasTheSameEvidence(t *testing.T) {
+func TestCachedLinksGiveTheSameEvidence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &beatingCluster{versions: []string{"3.5", "3.5", "3.5"}}
 		first := c.start(t, rand.New(rand.NewPCG(1, 0)))

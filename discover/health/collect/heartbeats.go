@@ -43,7 +43,7 @@ func readingInterval(took time.Duration) time.Duration {
 
 // heard returns a member's links, as the heartbeats that it receives show them. During the grace period, a link without
 // proof stays unconfirmed, because more readings may prove it. After that, it is down or silent.
-func (l *listener) heard(m *health.Row, inGracePeriod bool) []health.Link {
+func (l *linkReader) heard(m *health.Row, inGracePeriod bool) []health.Link {
 	links := l.reported(m)
 	inGracePeriod = inGracePeriod && !l.isConclusive(m)
 	if beatSizes[health.MinorOf(m.Version)] == 0 || (!inGracePeriod && l.beatsSlowly()) {
@@ -67,7 +67,7 @@ func (l *listener) heard(m *health.Row, inGracePeriod bool) []health.Link {
 
 // isConclusive reports whether a member's count has proved or disproved all that countHeartbeats asks after the grace
 // period, so that more readings wouldn't change its links.
-func (l *listener) isConclusive(m *health.Row) bool {
+func (l *linkReader) isConclusive(m *health.Row) bool {
 	first, last, isKnown := l.span(m.ID)
 	if !isKnown || last.asked.Sub(first.answered) < disproofSpan || l.beatsSlowly() {
 		return false
@@ -90,7 +90,7 @@ type heartbeatCount struct {
 	inGracePeriod bool
 }
 
-func (l *listener) countHeartbeats(m *health.Row, inGracePeriod bool) heartbeatCount {
+func (l *linkReader) countHeartbeats(m *health.Row, inGracePeriod bool) heartbeatCount {
 	c := heartbeatCount{senders: l.senders(m, inGracePeriod), inGracePeriod: inGracePeriod}
 
 	// Links that etcd reports as lost are up if their heartbeats arrive in addition to all others.
@@ -109,7 +109,7 @@ func (l *listener) countHeartbeats(m *health.Row, inGracePeriod bool) heartbeatC
 
 // mayOvercount reports whether a member may receive more bytes of heartbeats than we expect from these senders. The
 // surplus would look like the heartbeats of a dead link.
-func (l *listener) mayOvercount(m *health.Row, senders health.Rows) bool {
+func (l *linkReader) mayOvercount(m *health.Row, senders health.Rows) bool {
 	// During a rolling upgrade, a member that can't be asked may have the earlier version, whose heartbeats may be larger.
 	maySizesDiffer := beatSizes[health.MinorOf(m.ClusterVersion)] != beatSizes[health.MinorOf(m.Version)]
 	if maySizesDiffer && slices.ContainsFunc(senders, func(sender health.Row) bool { return sender.Version == "" }) {
@@ -127,7 +127,7 @@ func (l *listener) mayOvercount(m *health.Row, senders health.Rows) bool {
 }
 
 // stateOf returns the state of one of a member's links, from what etcd reports and from the count.
-func (l *listener) stateOf(m *health.Row, reported health.Link, c heartbeatCount) string {
+func (l *linkReader) stateOf(m *health.Row, reported health.Link, c heartbeatCount) string {
 	other := reported.To
 	if c.inGracePeriod && c.doubtful.Serving().ByID(other) != nil { // more readings may disprove the reported loss
 		return health.LinkUnconfirmed
@@ -152,7 +152,7 @@ func (l *listener) stateOf(m *health.Row, reported health.Link, c heartbeatCount
 }
 
 // stateOfSuspect is stateOf for a link whose heartbeats may be the missing ones.
-func (l *listener) stateOfSuspect(m *health.Row, reported health.Link, c heartbeatCount) string {
+func (l *linkReader) stateOfSuspect(m *health.Row, reported health.Link, c heartbeatCount) string {
 	switch {
 	case c.inGracePeriod:
 		return health.LinkUnconfirmed
@@ -167,7 +167,7 @@ func (l *listener) stateOfSuspect(m *health.Row, reported health.Link, c heartbe
 }
 
 // suspects returns the senders whose heartbeats a member may be missing.
-func (l *listener) suspects(m *health.Row, senders health.Rows) health.Rows {
+func (l *linkReader) suspects(m *health.Row, senders health.Rows) health.Rows {
 	// Usually, a dead link brings no messages either.
 	quiet := senders.Where(func(sender *health.Row) bool { return !l.getsMessages(m.ID, sender.ID) })
 	if len(quiet) > 0 {
@@ -184,7 +184,7 @@ func (l *listener) suspects(m *health.Row, senders health.Rows) health.Rows {
 }
 
 // isMissedBy reports whether the metrics of one of the members show that it gets no heartbeats from the sender.
-func (l *listener) isMissedBy(members health.Rows, sender *health.Row) bool {
+func (l *linkReader) isMissedBy(members health.Rows, sender *health.Row) bool {
 	return slices.ContainsFunc(members, func(m health.Row) bool {
 		return l.latest(m.ID).Metrics != nil && !l.senders(&m, false).Has(sender)
 	})
@@ -192,21 +192,21 @@ func (l *listener) isMissedBy(members health.Rows, sender *health.Row) bool {
 
 // senders returns the members whose heartbeats may arrive at a member. After the grace period, it leaves out those
 // that have sent that member nothing since the first reading.
-func (l *listener) senders(m *health.Row, inGracePeriod bool) health.Rows {
+func (l *linkReader) senders(m *health.Row, inGracePeriod bool) health.Rows {
 	return l.candidateSenders(m).Where(func(sender *health.Row) bool {
 		return !l.isGone(sender) && (inGracePeriod || !l.sendsNothing(sender, m))
 	})
 }
 
 // sendsNothing reports whether a member is known to have sent another nothing since the first reading.
-func (l *listener) sendsNothing(from, to *health.Row) bool {
+func (l *linkReader) sendsNothing(from, to *health.Row) bool {
 	first, last, isKnown := l.span(from.ID)
 	return isKnown && last.Sent(to.ID) == first.Sent(to.ID)
 }
 
 // candidateSenders returns the members to which a member reports a link, and those that still send heartbeats on a
 // link that it reports as lost. Some of them may be gone.
-func (l *listener) candidateSenders(m *health.Row) health.Rows {
+func (l *linkReader) candidateSenders(m *health.Row) health.Rows {
 	return l.rows.Where(func(sender *health.Row) bool {
 		isUp, losses := l.latest(m.ID).Link(m.ID, sender.ID)
 		wasEverLinked := losses > 0
@@ -217,7 +217,7 @@ func (l *listener) candidateSenders(m *health.Row) health.Rows {
 }
 
 // reportedLost returns the members whose links a member reports as lost, although they run and may send heartbeats.
-func (l *listener) reportedLost(m *health.Row) health.Rows {
+func (l *linkReader) reportedLost(m *health.Row) health.Rows {
 	return l.rows.Where(func(sender *health.Row) bool {
 		isUp, losses := l.latest(m.ID).Link(m.ID, sender.ID)
 		isHeard := slices.ContainsFunc(l.rows, func(other health.Row) bool { return l.getsMessages(other.ID, sender.ID) })
@@ -226,7 +226,7 @@ func (l *listener) reportedLost(m *health.Row) health.Rows {
 }
 
 // isGone reports whether a member is frozen, or its machine is off: it answers at neither port, and nobody hears it.
-func (l *listener) isGone(m *health.Row) bool {
+func (l *linkReader) isGone(m *health.Row) bool {
 	if !isSilent(m) || m.PeerCertificate != nil { // a process that shows its peer certificate isn't frozen
 		return false
 	}
@@ -239,7 +239,7 @@ func isSilent(r *health.Row) bool {
 }
 
 // hears reports whether a member gets messages or heartbeats from a sender.
-func (l *listener) hears(m, sender *health.Row) bool {
+func (l *linkReader) hears(m, sender *health.Row) bool {
 	if l.getsMessages(m.ID, sender.ID) {
 		return true
 	}
@@ -256,7 +256,7 @@ func (l *listener) hears(m, sender *health.Row) bool {
 
 // hearsAll reports whether, between some pair of readings, a member has received more heartbeats than could arrive if
 // one sender were silent.
-func (l *listener) hearsAll(m *health.Row, senders health.Rows) bool {
+func (l *linkReader) hearsAll(m *health.Row, senders health.Rows) bool {
 	if len(senders) == 0 {
 		return false
 	}
@@ -278,7 +278,7 @@ func (l *listener) hearsAll(m *health.Row, senders health.Rows) bool {
 
 // hearsTooFew reports whether, since its first reading, a member has received fewer heartbeats than must arrive if no
 // sender is silent.
-func (l *listener) hearsTooFew(m *health.Row, senders health.Rows) bool {
+func (l *linkReader) hearsTooFew(m *health.Row, senders health.Rows) bool {
 	first, last, _ := l.span(m.ID)
 	fromAll, fromSmallest := bytesPerBeat(m, senders)
 	beats := float64((last.asked.Sub(first.answered) - beatSlack) / beat)
@@ -287,7 +287,7 @@ func (l *listener) hearsTooFew(m *health.Row, senders health.Rows) bool {
 }
 
 // readingsOnlyOf returns those of a member's readings at which no link but the senders' may have brought heartbeats.
-func (l *listener) readingsOnlyOf(m *health.Row, senders health.Rows) (useful []reading) {
+func (l *linkReader) readingsOnlyOf(m *health.Row, senders health.Rows) (useful []reading) {
 	others := l.rows.Without(senders...).Where(func(other *health.Row) bool { return !isSilent(other) && !l.sendsNothing(other, m) })
 	for _, r := range l.readings[m.ID] {
 		isLinked := func(other health.Row) bool {
@@ -303,7 +303,7 @@ func (l *listener) readingsOnlyOf(m *health.Row, senders health.Rows) (useful []
 
 // beatsSlowly reports whether a member has a --raft-read-timeout that isn't the default, so that the counts prove
 // nothing.
-func (l *listener) beatsSlowly() bool {
+func (l *linkReader) beatsSlowly() bool {
 	if slices.ContainsFunc(l.rows, l.sendsTooFew) {
 		return true
 	}
@@ -318,7 +318,7 @@ func (l *listener) beatsSlowly() bool {
 }
 
 // sendsTooFew reports whether, on a link that has stayed up, a member has sent less than its heartbeats alone should be.
-func (l *listener) sendsTooFew(m health.Row) bool {
+func (l *linkReader) sendsTooFew(m health.Row) bool {
 	first, last, isKnown := l.span(m.ID)
 	beats := math.Floor(float64(last.asked.Sub(first.answered)) / float64(beat))
 	expected := (beats - 1) * streamsPerLink * beatSizes[health.MinorOf(m.Version)] // one heartbeat may be late
@@ -333,7 +333,7 @@ func (l *listener) sendsTooFew(m health.Row) bool {
 }
 
 // sendsToFellowFollower reports whether a member that doesn't lead has sent anything to another such member.
-func (l *listener) sendsToFellowFollower(m health.Row) bool {
+func (l *linkReader) sendsToFellowFollower(m health.Row) bool {
 	first, last, isKnown := l.span(m.ID)
 	return isKnown && !last.IsLeader() && slices.ContainsFunc(l.rows, func(to health.Row) bool {
 		return !l.latest(to.ID).IsLeader() && last.Sent(to.ID) > first.Sent(to.ID)
@@ -341,7 +341,7 @@ func (l *listener) sendsToFellowFollower(m health.Row) bool {
 }
 
 // span returns a member's first and last reading, and whether both are from the same process.
-func (l *listener) span(id member.MemberID) (first, last reading, isKnown bool) {
+func (l *linkReader) span(id member.MemberID) (first, last reading, isKnown bool) {
 	all := l.readings[id]
 	if len(all) < 2 {
 		return first, last, false
@@ -365,13 +365,13 @@ func bytesPerBeat(m *health.Row, senders health.Rows) (fromAll, fromSmallest flo
 
 // getsMessages reports whether a member has just received raft messages from another. Unlike heartbeats, messages are
 // counted for each sender, but they only flow between the leader and the other members.
-func (l *listener) getsMessages(id, from member.MemberID) bool {
+func (l *linkReader) getsMessages(id, from member.MemberID) bool {
 	before, last := l.lastTwo(id)
 	return from != heartbeatSender && last.Received(from) > before.Received(from)
 }
 
 // lastTwo returns a member's last two readings, or empty ones unless both have succeeded.
-func (l *listener) lastTwo(id member.MemberID) (before, last reading) {
+func (l *linkReader) lastTwo(id member.MemberID) (before, last reading) {
 	all := l.readings[id]
 	if n := len(all); n >= 2 && all[n-2].err == nil && all[n-1].err == nil {
 		return all[n-2], all[n-1]

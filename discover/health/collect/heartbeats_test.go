@@ -247,7 +247,7 @@ func notUp(rows health.Rows) string {
 }
 
 // DepthLinks reuses a reading for five seconds, unless a member has changed.
-func TestLookIsReused(t *testing.T) {
+func TestLinksAreReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &beatingCluster{versions: []string{"3.5", "3.5", "3.5"}, down: []string{"13"}}
 		inspected := c.start(t, rand.New(rand.NewPCG(1, 0)))

@@ -37,8 +37,8 @@ type reading struct {
 	err error
 }
 
-// listener finds out the states of the links from the members' metrics.
-type listener struct {
+// linkReader finds out the states of the links from the members' metrics.
+type linkReader struct {
 	rows     health.Rows
 	readings map[member.MemberID][]reading // the readings of each member that offers metrics, oldest first
 }
@@ -47,7 +47,7 @@ type listener struct {
 // forHeartbeats, until all links between serving members are confirmed or down. expectsLoss means that an earlier count
 // has found a dead link. It returns the leader, or nil.
 func (i *Inspector) readLinks(ctx context.Context, rows health.Rows, forHeartbeats, expectsLoss bool) (leader *health.Row) {
-	l := &listener{rows: rows, readings: map[member.MemberID][]reading{}}
+	l := &linkReader{rows: rows, readings: map[member.MemberID][]reading{}}
 	forHeartbeats = forHeartbeats && len(rows.Serving()) > 1 && rows[0].ID != 0 // without IDs, the metrics only show who leads
 	gracePeriod := max(silenceTime, time.Duration(len(rows)+2)*beat)            // each member makes the proof one beat longer
 	gracePeriod = min(gracePeriod, settleTime)
@@ -84,7 +84,7 @@ func (i *Inspector) readLinks(ctx context.Context, rows health.Rows, forHeartbea
 }
 
 // read adds a reading of each member. The first time, it finds out which members offer metrics.
-func (l *listener) read(ctx context.Context, i *Inspector, isFirst bool) {
+func (l *linkReader) read(ctx context.Context, i *Inspector, isFirst bool) {
 	ctx, cancel := context.WithTimeout(ctx, readingTimeout)
 	defer cancel()
 	results := make([]*reading, len(l.rows))
@@ -139,7 +139,7 @@ func (i *Inspector) LocalMetrics(ctx context.Context, id member.MemberID) (_ rem
 }
 
 // latest returns a member's last reading. It is empty if the member offers no metrics.
-func (l *listener) latest(id member.MemberID) reading {
+func (l *linkReader) latest(id member.MemberID) reading {
 	if all := l.readings[id]; len(all) > 0 {
 		return all[len(all)-1]
 	}
@@ -147,7 +147,7 @@ func (l *listener) latest(id member.MemberID) reading {
 }
 
 // setLinks sets the links of each member that offers metrics.
-func (l *listener) setLinks(linksOf func(from *health.Row) []health.Link) {
+func (l *linkReader) setLinks(linksOf func(from *health.Row) []health.Link) {
 	for n := range l.rows {
 		from := &l.rows[n]
 		switch last := l.latest(from.ID); {
@@ -168,14 +168,14 @@ func (l *listener) setLinks(linksOf func(from *health.Row) []health.Link) {
 }
 
 // isStarting reports whether a member has just started, or has stopped answering since it was inspected.
-func (l *listener) isStarting(m *health.Row) bool {
+func (l *linkReader) isStarting(m *health.Row) bool {
 	last := l.latest(m.ID)
 	age := last.answered.Add(time.Duration(m.ClockOffset) * time.Second).Sub(last.Started())
 	return last.err != nil || (last.Metrics != nil && age < settleTime)
 }
 
 // reported returns a member's links as etcd reports them. A link that drops all packets may stay up for minutes.
-func (l *listener) reported(from *health.Row) []health.Link {
+func (l *linkReader) reported(from *health.Row) []health.Link {
 	return reportedLinks(from, l.rows, l.latest(from.ID).Metrics)
 }
 
@@ -210,7 +210,7 @@ func unconfirmedLinks(from *health.Row, all health.Rows) (links []health.Link) {
 }
 
 // isSettled reports whether no link from a serving voter to a serving member is unconfirmed.
-func (l *listener) isSettled() bool {
+func (l *linkReader) isSettled() bool {
 	serving := l.rows.Serving()
 	return !slices.ContainsFunc(serving.Voters(), func(from health.Row) bool {
 		return slices.ContainsFunc(serving, func(to health.Row) bool { return from.LinkTo(to.ID) == health.LinkUnconfirmed })
@@ -218,7 +218,7 @@ func (l *listener) isSettled() bool {
 }
 
 // finish adds the quotas and the leader's links to the rows, and returns the leader, or nil.
-func (l *listener) finish(ctx context.Context, i *Inspector) (leader *health.Row) {
+func (l *linkReader) finish(ctx context.Context, i *Inspector) (leader *health.Row) {
 	leads := func(m *health.Row) bool { return l.latest(knownID(m)).IsLeader() }
 	leaders := l.rows.Serving().Where(leads)
 	if len(leaders) > 1 { // the leader may just have changed
@@ -264,7 +264,7 @@ func (l *listener) finish(ctx context.Context, i *Inspector) (leader *health.Row
 
 // findRunning sets Heard and GetsSnapshot for the members that don't serve. A link and a transfer both stay open if the
 // member is frozen or its machine is off, so they only count if the leader also gets messages from the member.
-func (l *listener) findRunning(ctx context.Context, i *Inspector, leader *health.Row) {
+func (l *linkReader) findRunning(ctx context.Context, i *Inspector, leader *health.Row) {
 	first := l.latest(leader.ID)
 	isOpen := func(m *health.Row) bool {
 		isUp, _ := first.Link(leader.ID, m.ID)

@@ -172,7 +172,7 @@ func describePeer(c *x509.Certificate, peerURL string) *health.Certificate {
 	return &health.Certificate{
 		NotBefore: c.NotBefore, NotAfter: c.NotAfter, OtherName: c.VerifyHostname(host) != nil, Issuer: remote.Excerpt(c.Issuer.String()),
 		Doubtful: slices.Equal(c.ExtKeyUsage, []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}),
-		// See SelfCert in client/pkg/transport/listener.go.
+		// See SelfCert in client/pkg/transport/linkReader.go.
 		AutoTLS: bytes.Equal(c.RawIssuer, c.RawSubject) && slices.Equal(c.Subject.Organization, []string{"etcd"}) && c.Subject.CommonName == "",
 	}
 }
