@@ -125,7 +125,7 @@ func TestBinaryHasNoTestTools(t *testing.T) {
 }
 
 // If a package opens the terminal when it is initialized, an ssh session in which a proxy was started
-// can't end. Package builtin closes it again for etcdctl's progress bar: see built-in-tools.txtar.
+// can't end. Package builtin closes it again for etcdctl's progress bar: see etcdctl-etcdutl-built-in.txtar.
 func TestBinaryOpensNoTerminal(t *testing.T) {
 	t.Parallel()
 	for _, file := range goList(t, "-deps", "-f", `{{$dir := .Dir}}{{range .GoFiles}}{{$dir}}/{{.}}{{"\n"}}{{end}}`, "..") {
