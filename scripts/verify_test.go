@@ -58,12 +58,7 @@ func TestVerify(t *testing.T) {
 
 // Each directory with scripts needs a part that runs it, and that passes the word on.
 func TestAboutReachesEveryDirectory(t *testing.T) {
-	scripts, _ := filepath.Glob("../testdata/*/*.txtar")
-	dirs := slices.Compact(findAll(`(?m)^\.\./(.*)/`, strings.Join(scripts, "\n")))
-	if len(dirs) == 0 {
-		t.Fatal("testdata has no scripts")
-	}
-	for _, dir := range dirs {
+	for _, dir := range scriptDirs(t) {
 		output, code := withStubs(t, "mkdir -p "+dir+"; touch "+dir+"/a-word.txtar; scripts/verify about word")
 		if code != 0 || !strings.Contains(output, `TestScripts/\Qword\E`) || !strings.Contains(output, "-scripts "+dir) {
 			t.Errorf("%s: exit code %d:\n%s", dir, code, output)
@@ -106,6 +101,17 @@ func TestEveryFuzzTestHasARow(t *testing.T) {
 	if rows := findAll(`(?m)^fuzz:(\S+)`, read(t, "verify-parts.txt")); !slices.Equal(packages, rows) {
 		t.Errorf("%q have fuzz tests,\nbut verify-parts.txt has rows for %q", packages, rows)
 	}
+}
+
+// scriptDirs returns the directories that have scripts, such as "testdata/long".
+func scriptDirs(t *testing.T) []string {
+	t.Helper()
+	scripts, _ := filepath.Glob("../testdata/*/*.txtar")
+	dirs := slices.Compact(findAll(`(?m)^\.\./(.*)/`, strings.Join(scripts, "\n")))
+	if len(dirs) == 0 {
+		t.Fatal("testdata has no scripts")
+	}
+	return dirs
 }
 
 // gitFiles returns the files of this repository that a git command with -z lists.
