@@ -35,8 +35,8 @@ func reporting(version string) *http.ServeMux {
 // An old agent gets no request but the one for its report, even if it would answer.
 func TestOldAgentIsRefused(t *testing.T) {
 	for version, isOld := range map[string]bool{
-		"0.1.0": true, "(devel)": true, "v0.5.0": true, "1.0.0": true, "1.2.0": true,
-		"1.3.0": false, "1.3.0-rc.1": false, "1.10.0": false, "2.0.0-rc.1": false,
+		"0.1.0": true, "(devel)": true, "v0.5.0": true, "1.0.0": true, "1.3.0": true, "1.10.0": true,
+		"2.0.0": false, "2.0.0-rc.1": false, "2.1.0": false, "10.0.0": false,
 	} {
 		mux := reporting(version)
 		if version == "0.1.0" {
@@ -72,21 +72,6 @@ func TestOldAgentIsRefused(t *testing.T) {
 				t.Errorf("%s, request %d: got %v", version, i, err)
 			}
 		}
-	}
-}
-
-// The agent of 1.3.0 needs two fields in the header that today's agent ignores.
-func TestHeaderForTheLastRelease(t *testing.T) {
-	mux := reporting("1.3.0")
-	mux.HandleFunc(MembersRoute.path, func(w http.ResponseWriter, r *http.Request) {
-		if name, password, _ := r.BasicAuth(); name != "root" || password != "secret" || r.Header.Get("Etcdops-Marks") == "" {
-			t.Errorf("the header is %v", r.Header)
-		}
-		fmt.Fprint(w, "{}")
-	})
-	client := &Client{Path: Socket(serve(t, mux))}
-	if _, err := client.Members(t.Context(), MembersRequest{Credentials: remote.Credentials{Name: "root", Password: "secret"}, Depth: health.DepthStatus}); err != nil {
-		t.Fatal(err)
 	}
 }
 

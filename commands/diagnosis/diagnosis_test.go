@@ -20,7 +20,7 @@ func healthyAnswers() *lookup.Status {
 	return s
 }
 
-// With an agent of 1.3.0, a changed CA file only calls for a restart if etcd could load all its CA files.
+// A changed CA file only calls for a restart if etcd could load all its CA files.
 func TestNeedsRestart(t *testing.T) {
 	s := healthyAnswers()
 	s.State.Phase, s.State.Plan = promote.PhaseMember, new(promote.Plan)

@@ -29,7 +29,7 @@ const (
 	Defragment  Operation = "defragment"   // MayLead
 	MoveLeader  Operation = "move_leader"  // Successor
 	Disarm      Operation = "disarm"       // all alarms NOSPACE, and no others
-	ProbeWrites Operation = "probe_writes" // see health.WriteProbe; agents up to 1.3.0 return an error
+	ProbeWrites Operation = "probe_writes" // see health.WriteProbe
 	GrantLease  Operation = "grant_lease"  // Lease and TTL
 	RenewLease  Operation = "renew_lease"  // Lease
 	RevokeLease Operation = "revoke_lease" // Lease

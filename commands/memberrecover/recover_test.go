@@ -59,7 +59,7 @@ func serveAgent(t *testing.T, dataDir string) *atomic.Bool {
 	t.Helper()
 	hasBegun, mux := new(atomic.Bool), http.NewServeMux()
 	control.ReportRoute.Handle(mux, func(context.Context, struct{}) (admin.Report, error) {
-		return admin.Report{Status: admin.Status{Version: "1.3.0"}}, nil
+		return admin.Report{Status: admin.Status{Version: "2.0.0"}}, nil
 	})
 	control.StateRoute.Handle(mux, func(context.Context, struct{}) (control.State, error) {
 		return control.State{State: promote.State{Phase: promote.PhaseMember}}, nil

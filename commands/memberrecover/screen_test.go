@@ -22,7 +22,6 @@ func TestScreen(t *testing.T) {
 	plan := &recovery.Plan{
 		ClusterID: 0x6f0216a79109344e, Member: member.Member{ID: 1, Name: "m1", PeerURLs: []string{"http://192.0.2.1:2380"}}, Version: "3.5", LastTerm: 7, LastIndex: 81234, Alarms: []string{"NOSPACE"},
 		DataDir: "/var/lib/etcd", Backup: "/var/lib/etcd/backup", BackupSize: 310e6, Etcd: etcd.Binary{Path: "/usr/bin/etcd", Version: "3.5.16"},
-		RaisesRevision: true,
 		Removed: []member.Member{
 			{Name: "m2", PeerURLs: []string{"http://10.0.0.2:2380"}},
 			{Name: "m3\x1b[2J", PeerURLs: []string{"http://[2001:db8::3]:2380"}},

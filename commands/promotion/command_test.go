@@ -107,7 +107,7 @@ func (a *fakeAgent) connect(t *testing.T, opts *Options) *command {
 	t.Helper()
 	mux := http.NewServeMux()
 	control.ReportRoute.Handle(mux, func(context.Context, struct{}) (admin.Report, error) {
-		return admin.Report{Status: admin.Status{Version: "1.3.0"}}, nil
+		return admin.Report{Status: admin.Status{Version: "2.0.0"}}, nil
 	})
 	control.StateRoute.Handle(mux, func(context.Context, struct{}) (control.State, error) { return *a.state(), nil })
 	for _, action := range []control.Action{control.Preview, control.Start, control.Continue, control.Abort, control.Discard} {
