@@ -14,7 +14,6 @@ import (
 	"etcdops/commands/cmdline"
 	"etcdops/commands/console"
 	"etcdops/discover"
-	"etcdops/scripts/testkit/screentest"
 )
 
 func TestHelp(t *testing.T) {
@@ -90,11 +89,6 @@ func TestStartHelpHasTheSourcesInOrder(t *testing.T) {
 	if !regexp.MustCompile(want).MatchString(onScreen) {
 		t.Errorf("no match for %s in\n%s", want, onScreen)
 	}
-}
-
-func TestCommandsPage(t *testing.T) {
-	env, _, _ := testEnv()
-	screentest.Compare(t, "../docs/reference/commands.md", cmdline.Reference(program(newApp(env))))
 }
 
 func TestReleasedTopics(t *testing.T) {

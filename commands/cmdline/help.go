@@ -23,75 +23,76 @@ func PrintHelp(c *console.Console, l *Line) {
 
 	d := describe(l)
 	if len(l.Command().Subcommands) == 0 {
-		h.paragraph("Usage: " + d.synopsis)
+		h.paragraph("Usage: " + d.Synopsis)
 	}
 	if d.summary != "" {
 		h.paragraph(d.summary)
 	}
-	if d.examples != "" {
+	if d.Examples != "" {
 		h.title("Examples")
-		fmt.Fprintln(c.Stdout, d.examples) // not wrapped, so that they can be pasted
+		fmt.Fprintln(c.Stdout, d.Examples) // not wrapped, so that they can be pasted
 	}
 
 	if len(l.Command().Subcommands) > 0 {
-		h.printCommands(d.sections)
+		h.printCommands(d.Sections)
 	} else {
-		h.printFlags(d.sections)
+		h.printFlags(d.Sections)
 	}
 
 	if l.HelpAll && d.details != "" {
 		h.paragraph("\n" + d.details)
 	}
 	if len(l.Path) == 1 { // the list of all commands leaves no room for an empty line
-		h.paragraph(d.note)
-	} else if d.note != "" {
-		h.paragraph("\n" + d.note)
+		h.paragraph(d.Note)
+	} else if d.Note != "" {
+		h.paragraph("\n" + d.Note)
 	}
 }
 
-// description is the documentation of a command, for its help and its man page.
-type description struct {
-	synopsis, examples string
+// Description is the documentation of a command, for its help, its man page and the manual.
+type Description struct {
+	Synopsis, Examples string
 	summary, details   string    // the first paragraph, and the rest
-	sections           []section // the lists of commands or flags
-	note               string    // the text after the sections
+	Sections           []Section // the lists of commands or flags
+	Note               string    // the text after the sections
 }
 
-func (d description) text() string { return strings.TrimSpace(d.summary + " " + d.details) }
+// Text returns the summary and the details.
+func (d Description) Text() string { return strings.TrimSpace(d.summary + " " + d.details) }
 
 func oneLine(text string) string { return strings.Join(strings.Fields(text), " ") }
 
 // describe reads a command's Description, which has a summary, and may continue with a paragraph of details, with
 // "Usual flags:" and their names, and with "Examples:".
-func describe(l *Line) description {
+func describe(l *Line) Description {
 	command := l.Command()
 	text, examples, _ := strings.Cut(command.Description, "Examples:")
 	text, usual, _ := strings.Cut(text, "Usual flags:")
 	summary, details, _ := strings.Cut(text, "\n\n")
-	d := description{synopsis: l.Name(), summary: oneLine(summary), details: oneLine(details), examples: strings.Trim(examples, "\n")}
+	d := Description{Synopsis: l.Name(), summary: oneLine(summary), details: oneLine(details), Examples: strings.Trim(examples, "\n")}
 
 	switch {
 	case len(command.Subcommands) > 0:
-		d.synopsis += " COMMAND"
+		d.Synopsis += " COMMAND"
 		for _, leaf := range leaves(command, "") {
-			d.sections = addRow(d.sections, leaf.Category, leaf.name, leaf.Usage)
+			d.Sections = addRow(d.Sections, leaf.Category, leaf.name, leaf.Usage)
 		}
-		d.note = d.synopsis + " --help shows a command's flags and examples."
+		d.Note = d.Synopsis + " --help shows a command's flags and examples."
 		if len(l.Path) == 1 {
-			d.note += "\nGuides: " + l.Name() + " help trouble, restart, upgrade, backup, restore or exit-codes."
+			d.Note += "\nGuides: " + l.Name() + " help trouble, restart, upgrade, backup, restore or exit-codes."
 		}
 	case !command.SkipFlagParsing:
-		d.synopsis += " [flags]"
+		d.Synopsis += " [flags]"
 		d.addFlags(l, strings.Fields(usual))
 	}
 	if command.ArgsUsage != "" {
-		d.synopsis += " " + command.ArgsUsage
+		d.Synopsis += " " + command.ArgsUsage
 	}
 	return d
 }
 
-// describeAll describes a command, such as "proxy start", with all its flags.
-func describeAll(program *cli.Command, command string) description {
+// DescribeAll describes a command, such as "proxy start", with all its flags.
+func DescribeAll(program *cli.Command, command string) Description {
 	l, _ := Parse(program, append(strings.Fields(command), "--help-all")) // can't fail: the command exists
 	return describe(l)
 }
@@ -105,42 +106,43 @@ func (h help) paragraph(text string) { fmt.Fprintln(h.Stdout, console.Wrap(text,
 
 func (h help) title(text string) { fmt.Fprintf(h.Stdout, "\n%s\n", h.Out.Strong.Sprint(text)) }
 
-type section struct {
-	title string
-	rows  [][2]string
+// Section is a list of commands or flags. Each row has a name and its meaning.
+type Section struct {
+	Title string
+	Rows  [][2]string
 }
 
 // addRow adds a row to the section with this title, and creates the section if necessary.
-func addRow(sections []section, title, left, right string) []section {
-	i := slices.IndexFunc(sections, func(s section) bool { return s.title == title })
+func addRow(sections []Section, title, left, right string) []Section {
+	i := slices.IndexFunc(sections, func(s Section) bool { return s.Title == title })
 	if i < 0 {
-		i, sections = len(sections), append(sections, section{title: title})
+		i, sections = len(sections), append(sections, Section{Title: title})
 	}
-	sections[i].rows = append(sections[i].rows, [2]string{left, right})
+	sections[i].Rows = append(sections[i].Rows, [2]string{left, right})
 	return sections
 }
 
-func (h help) printFlags(sections []section) {
+func (h help) printFlags(sections []Section) {
 	for _, s := range sections {
-		h.title(s.title)
-		fmt.Fprintln(h.Stdout, strings.Join(columns(s.rows, 0, h.width), "\n"))
+		h.title(s.Title)
+		fmt.Fprintln(h.Stdout, strings.Join(columns(s.Rows, 0, h.width), "\n"))
 	}
 }
 
 // printCommands puts the titles beside the commands, so that all fit on one screen.
-func (h help) printCommands(sections []section) {
+func (h help) printCommands(sections []Section) {
 	var titleWidth, nameWidth int
 	for _, s := range sections {
-		titleWidth = max(titleWidth, len(s.title))
-		for _, row := range s.rows {
+		titleWidth = max(titleWidth, len(s.Title))
+		for _, row := range s.Rows {
 			nameWidth = max(nameWidth, len(row[0]))
 		}
 	}
 
 	for _, s := range sections {
-		for _, line := range columns(s.rows, nameWidth, h.width-titleWidth) {
-			fmt.Fprintf(h.Stdout, "%s%*s%s\n", h.Out.Strong.Sprint(s.title), titleWidth-len(s.title), "", line)
-			s.title = ""
+		for _, line := range columns(s.Rows, nameWidth, h.width-titleWidth) {
+			fmt.Fprintf(h.Stdout, "%s%*s%s\n", h.Out.Strong.Sprint(s.Title), titleWidth-len(s.Title), "", line)
+			s.Title = ""
 		}
 	}
 }
@@ -176,7 +178,7 @@ func leaves(command *cli.Command, prefix string) (found []leaf) {
 
 // addFlags adds the flags of a line's command, and those of the program. The usual flags come first. Without
 // --help-all, the other flags are only named, and those with a category are left out.
-func (d *description) addFlags(l *Line, usual []string) {
+func (d *Description) addFlags(l *Line, usual []string) {
 	for _, name := range usual {
 		flag, _ := l.find(name)
 		d.addFlag("Usual flags", flag)
@@ -188,7 +190,7 @@ func (d *description) addFlags(l *Line, usual []string) {
 		switch {
 		case slices.Contains(usual, name): // it is already listed
 		case !isVisible(flag):
-			d.note = "The other flags of an etcd member are accepted, but ignored by the proxy."
+			d.Note = "The other flags of an etcd member are accepted, but ignored by the proxy."
 		case l.HelpAll || len(usual) == 0:
 			d.addFlag(cmp.Or(category, "Flags"), flag)
 		case category == "" && name != colorFlag:
@@ -197,13 +199,13 @@ func (d *description) addFlags(l *Line, usual []string) {
 	}
 
 	if len(usual) > 0 && !l.HelpAll {
-		d.note = "--help-all explains " + english.WordSeries(append(more, "more"), "and") + "."
+		d.Note = "--help-all explains " + english.WordSeries(append(more, "more"), "and") + "."
 	}
 }
 
-func (d *description) addFlag(title string, flag cli.Flag) {
+func (d *Description) addFlag(title string, flag cli.Flag) {
 	documented := flag.(cli.DocGenerationFlag)
-	d.sections = addRow(d.sections, title, flagSyntax(documented), flagUsage(documented))
+	d.Sections = addRow(d.Sections, title, flagSyntax(documented), flagUsage(documented))
 }
 
 // flagSyntax returns the syntax of a flag, such as "-o, --output FORMAT".

@@ -27,7 +27,7 @@ type Line struct {
 
 	flags [][]string // the flags of each command in Path
 	args  []string
-	topic string // a key of topics, or ""
+	topic string // a key of Topics, or ""
 }
 
 // Parse parses the words after the program's name. A flag begins with one or two dashes. Its value
@@ -93,7 +93,7 @@ func (l *Line) parse(words []string) error {
 			}
 		case len(command.Subcommands) > 0 && word == "help":
 			l.Help = true
-		case l.takesTopic() && topics[word] != "":
+		case l.takesTopic() && Topics[word] != "":
 			l.topic = word
 		case l.topic != "":
 			return console.UsageError(prose.F("run `%s help %s`", l.Path[0].Name, l.topic), "unexpected argument %q", word)

@@ -15,7 +15,7 @@ func ManPages(program *cli.Command, version, date string) map[string]string {
 		name := strings.Join(strings.Fields(program.Name+" "+command), "-")
 		pages[name+".1"] = roff(".TH %q 1 ", strings.ToUpper(name)) + date +
 			roff(" %q\n.SH NAME\n%s \\- %s\n", program.Name+" "+version, name, usage) +
-			describeAll(program, command).roff()
+			DescribeAll(program, command).roff()
 	}
 	usage, _, _ := strings.Cut(program.Description, ".")
 	add(usage, "")
@@ -43,7 +43,7 @@ func service() string {
 }
 
 func files() string {
-	return section{"Files", [][2]string{
+	return Section{"Files", [][2]string{
 		{"/etc/etcdops/proxy.yaml", "the service's config file; each flag of etcdops proxy start is a key"},
 		{"/etc/default/etcdops", "the service's environment variables; they override the config file"},
 		{"/var/lib/etcdops", "the service's data directory"},
@@ -52,30 +52,30 @@ func files() string {
 }
 
 func exitStatus() string {
-	return section{"Exit status", exitCodes()}.roff() + roff(".PP\n%s\n", otherExitCodes)
+	return Section{"Exit status", exitCodes()}.roff() + roff(".PP\n%s\n", otherExitCodes)
 }
 
 // roff returns all sections after NAME.
-func (d description) roff() string {
-	page := roff(".SH SYNOPSIS\n%s\n", d.synopsis)
-	if d.text() != "" {
-		page += roff(".SH DESCRIPTION\n%s\n", d.text())
+func (d Description) roff() string {
+	page := roff(".SH SYNOPSIS\n%s\n", d.Synopsis)
+	if d.Text() != "" {
+		page += roff(".SH DESCRIPTION\n%s\n", d.Text())
 	}
-	for _, s := range d.sections {
+	for _, s := range d.Sections {
 		page += s.roff()
 	}
-	if d.note != "" {
-		page += roff(".PP\n%s\n", d.note)
+	if d.Note != "" {
+		page += roff(".PP\n%s\n", d.Note)
 	}
-	if d.examples != "" {
-		page += roff(".SH EXAMPLES\n.nf\n%s\n.fi\n", d.examples)
+	if d.Examples != "" {
+		page += roff(".SH EXAMPLES\n.nf\n%s\n.fi\n", d.Examples)
 	}
 	return page
 }
 
-func (s section) roff() string {
-	page := roff(".SH %q\n", strings.ToUpper(s.title))
-	for _, row := range s.rows {
+func (s Section) roff() string {
+	page := roff(".SH %q\n", strings.ToUpper(s.Title))
+	for _, row := range s.Rows {
 		page += roff(".TP\n.B %s\n%s\n", row[0], row[1])
 	}
 	return page

@@ -5,14 +5,16 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
+	"etcdops/commands/console"
 	"etcdops/commands/flagspec"
 	"etcdops/docs"
 )
 
-// topics maps each word that "etcdops help" accepts to its text, in Markdown.
-var topics = map[string]string{
+// Topics maps each word that "etcdops help" accepts to its text, in Markdown.
+var Topics = map[string]string{
 	"trouble":       markdownSection(docs.Trouble, "Symptoms"),
 	"database-full": markdownSection(docs.Trouble, "Database full"),
 	"no-quorum":     markdownSection(docs.Trouble, "Without a quorum"),
@@ -33,7 +35,25 @@ var topics = map[string]string{
 	"exit-codes":    exitCodesSection(),
 }
 
-func topicNames() []string { return slices.Sorted(maps.Keys(topics)) }
+// otherExitCodes names the commands to which console.ExitCodes doesn't apply.
+const otherExitCodes = "The commands etcd, etcdctl, etcdutl, member start and demo -- COMMAND exit with\nthe code of the program that they run."
+
+func exitCodes() (rows [][2]string) {
+	for _, exit := range console.ExitCodes {
+		rows = append(rows, [2]string{strconv.Itoa(exit.Code), exit.Meaning})
+	}
+	return rows
+}
+
+func exitCodesSection() string {
+	text := "## Exit codes\n\n| Code | Meaning |\n|---|---|\n"
+	for _, row := range exitCodes() {
+		text += "| " + row[0] + " | " + row[1] + " |\n"
+	}
+	return text + "\n" + otherExitCodes
+}
+
+func topicNames() []string { return slices.Sorted(maps.Keys(Topics)) }
 
 // takesTopic reports whether the next word on the line may be a topic.
 func (l *Line) takesTopic() bool { return l.Help && len(l.Path) == 1 && l.topic == "" }
@@ -54,7 +74,7 @@ func (h help) printTopic(name string) {
 	var lines []string
 	var table [][2]string
 	inScreen := false // a screen needs all columns, so it has fences instead of an indent
-	for line := range strings.SplitSeq(topics[name]+"\n", "\n") {
+	for line := range strings.SplitSeq(Topics[name]+"\n", "\n") {
 		if strings.HasPrefix(line, "|") {
 			left, right, _ := strings.Cut(plainText(strings.Trim(line, "| ")), " | ")
 			table = append(table, [2]string{left, right})

@@ -8,7 +8,7 @@ import (
 )
 
 func TestTopicsFitATerminal(t *testing.T) {
-	for name, text := range topics {
+	for name, text := range Topics {
 		if strings.Count(text, "\n") < 2 {
 			t.Errorf("%s: its page has no section %q", name, text)
 		}

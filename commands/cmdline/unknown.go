@@ -23,7 +23,7 @@ func (l *Line) unknownCommand(word string, next []string) error {
 	if near == "" {
 		near = names[flagspec.Nearest(word, slices.Sorted(maps.Keys(names)))]
 	}
-	if topic := nearTopic(word); topics[word] != "" || (near == "" && topic != "" && l.takesTopic()) {
+	if topic := nearTopic(word); Topics[word] != "" || (near == "" && topic != "" && l.takesTopic()) {
 		near = "help " + topic
 	}
 

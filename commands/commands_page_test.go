@@ -1,32 +1,39 @@
-package cmdline
+package commands
 
 import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
+	"testing"
 
 	"github.com/urfave/cli/v2"
 
+	"etcdops/commands/cmdline"
 	"etcdops/commands/console"
-	"etcdops/commands/flagspec"
+	"etcdops/scripts/testkit/screentest"
 )
 
-// Reference returns the manual's page of all commands, flags and exit codes, in Markdown.
-func Reference(program *cli.Command) string {
+func TestCommandsPage(t *testing.T) {
+	env, _, _ := testEnv()
+	screentest.Compare(t, "../docs/reference/commands.md", commandsPage(program(newApp(env))))
+}
+
+// commandsPage returns the manual's page of all commands, flags and exit codes, in Markdown.
+func commandsPage(program *cli.Command) string {
 	var index [][2]string
 	var details []string
 	explained, noted := map[[2]string]string{}, map[string]bool{}
-	for _, leaf := range leaves(program, "") {
-		index = append(index, [2]string{commandLink(leaf.name), leaf.Usage})
-		d := describeAll(program, leaf.name)
-		if noted[d.note] {
-			d.note = ""
+	for _, command := range commandRows(program, "") {
+		name, usage := command[0], command[1]
+		index = append(index, [2]string{commandLink(name), usage})
+		d := commandEntry{cmdline.DescribeAll(program, name)}
+		if noted[d.Note] {
+			d.Note = ""
 		}
-		noted[d.note] = true
-		d.omitRepeatedFlags(leaf.name, explained)
-		details = append(details, "## "+leaf.name, d.markdown())
+		noted[d.Note] = true
+		d.omitRepeatedFlags(name, explained)
+		details = append(details, "## "+name, d.markdown())
 	}
 	return paragraphs(
 		"# Commands and flags",
@@ -34,40 +41,47 @@ func Reference(program *cli.Command) string {
 		markdownTable("Command", index),
 		"The word `proxy` may be left out before each of its commands, and `member list` is `proxy members`.\n"+
 			"As in etcdctl, flags such as `--endpoints` may stand before the command. `--color` works with all commands.",
-		"The command `help` also has these topics: "+strings.Join(topicNames(), ", ")+".",
-		exitCodesSection(),
+		"The command `help` also has these topics: "+strings.Join(slices.Sorted(maps.Keys(cmdline.Topics)), ", ")+".",
+		cmdline.Topics["exit-codes"],
 		paragraphs(details...),
 	) + "\n"
 }
 
-// otherExitCodes names the commands to which console.ExitCodes doesn't apply.
-const otherExitCodes = "The commands etcd, etcdctl, etcdutl, member start and demo -- COMMAND exit with\nthe code of the program that they run."
-
-func exitCodes() (rows [][2]string) {
-	for _, exit := range console.ExitCodes {
-		rows = append(rows, [2]string{strconv.Itoa(exit.Code), exit.Meaning})
+// commandRows returns the name and the usage of each command that has no subcommands.
+func commandRows(command *cli.Command, prefix string) (rows [][2]string) {
+	for _, sub := range command.VisibleCommands() {
+		if len(sub.Subcommands) > 0 {
+			rows = append(rows, commandRows(sub, prefix+sub.Name+" ")...)
+		} else {
+			rows = append(rows, [2]string{prefix + sub.Name, sub.Usage})
+		}
 	}
 	return rows
 }
 
-func exitCodesSection() string {
-	return paragraphs("## Exit codes", markdownTable("Code", exitCodes()), otherExitCodes)
-}
+// commandEntry is the part of the page about one command.
+type commandEntry struct{ cmdline.Description }
 
 // maxNamedFlags is how many flags of another command the page names.
 const maxNamedFlags = 8
 
 // omitRepeatedFlags replaces the rows that the page already has with their names. explained has the command that
 // first had each row. The usual flags become the first rows of the table "Flags".
-func (d *description) omitRepeatedFlags(command string, explained map[[2]string]string) {
-	var own []section
+func (d *commandEntry) omitRepeatedFlags(command string, explained map[[2]string]string) {
+	var own []cmdline.Section
 	repeated := map[string][]string{}
-	for _, s := range d.sections {
-		for _, row := range s.rows {
+	for _, s := range d.Sections {
+		for _, row := range s.Rows {
 			switch first, name := explained[row], strings.TrimSuffix(strings.Fields(row[0])[0], ","); {
 			case first == "":
-				own, explained[row] = addRow(own, strings.Replace(s.title, "Usual flags", "Flags", 1), row[0], row[1]), command
-			case name != flagspec.Dashed(colorFlag):
+				title := strings.Replace(s.Title, "Usual flags", "Flags", 1)
+				i := slices.IndexFunc(own, func(s cmdline.Section) bool { return s.Title == title })
+				if i < 0 {
+					i, own = len(own), append(own, cmdline.Section{Title: title})
+				}
+				own[i].Rows = append(own[i].Rows, row)
+				explained[row] = command
+			case name != "--color":
 				repeated[first] = append(repeated[first], "`"+name+"`")
 			}
 		}
@@ -81,9 +95,9 @@ func (d *description) omitRepeatedFlags(command string, explained map[[2]string]
 		lines = append(lines, strings.Join(names, ", ")+" ("+commandLink(first)+")")
 	}
 	if len(lines) > 0 {
-		d.note = paragraphs("More flags: "+strings.Join(lines, ";\n")+".", d.note)
+		d.Note = paragraphs("More flags: "+strings.Join(lines, ";\n")+".", d.Note)
 	}
-	d.sections = own
+	d.Sections = own
 }
 
 func commandLink(name string) string {
@@ -94,13 +108,13 @@ func commandLink(name string) string {
 const maxExamples = 2
 
 // usage returns the synopsis and the first examples. It leaves out a synopsis that only repeats the command's name.
-func (d description) usage() string {
+func (d commandEntry) usage() string {
 	var lines []string
-	if !strings.HasSuffix(d.synopsis, " [flags]") {
-		lines = append(lines, d.synopsis, "")
+	if !strings.HasSuffix(d.Synopsis, " [flags]") {
+		lines = append(lines, d.Synopsis, "")
 	}
 	examples := 0
-	for line := range strings.SplitSeq(d.examples, "\n") {
+	for line := range strings.SplitSeq(d.Examples, "\n") {
 		lines = append(lines, strings.TrimPrefix(line, "  "))
 		if !strings.HasSuffix(line, `\`) {
 			examples++
@@ -112,16 +126,16 @@ func (d description) usage() string {
 	return strings.Join(lines, "\n")
 }
 
-func (d description) markdown() string {
-	parts := []string{"```text\n" + d.usage() + "\n```", console.Wrap(markdownEscapes.Replace(d.text()), 110)}
-	for _, s := range d.sections {
+func (d commandEntry) markdown() string {
+	parts := []string{"```text\n" + d.usage() + "\n```", console.Wrap(markdownEscapes.Replace(d.Text()), 110)}
+	for _, s := range d.Sections {
 		var rows [][2]string
-		for _, row := range s.rows {
+		for _, row := range s.Rows {
 			rows = append(rows, [2]string{"`" + row[0] + "`", row[1]})
 		}
-		parts = append(parts, markdownTable(s.title, rows))
+		parts = append(parts, markdownTable(s.Title, rows))
 	}
-	return paragraphs(append(parts, d.note)...)
+	return paragraphs(append(parts, d.Note)...)
 }
 
 var markdownEscapes = strings.NewReplacer("|", `\|`, "<", `\<`, "*", `\*`, " _", ` \_`)
