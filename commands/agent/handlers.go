@@ -136,10 +136,6 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 		if wasRecovering || h.recovery.state().Running {
 			report.Recovering = report.Own.Name
 		}
-		// "proxy start" never passes force-new-cluster on to etcd, but "member start" does.
-		if own := report.Members.ByID(report.Own.ID); own != nil && h.conf.ForcedBy != nil {
-			own.ForcedBy = h.conf.ForcedBy()
-		}
 	}
 
 	// If etcd answers, the failure that we knew of before asking is over. A failure since then stays.

@@ -59,7 +59,6 @@ type Config struct {
 	MemberEtcd  string // --etcd of "member start", if that runs the agent
 
 	DataVersion func() string // only from "member start": see promote.Promoter
-	ForcedBy    func() string // only from "member start": Values.ForcedBy of the settings that its next start would read
 
 	Notes console.Notes // the notes about the settings that are ignored
 

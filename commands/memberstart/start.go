@@ -59,7 +59,7 @@ type starter struct {
 //
 //	data directory holds     discovery  registry                      result
 //	an unfinished promotion  any        not read                      a proxy, which continues the promotion
-//	a promoted member        any        not read                      the agent, which runs etcd: see startPromoted
+//	a promoted member        any        not read                      the agent, which runs etcd
 //	a member's log           any        not read                      etcd, even if other settings are wrong
 //	a directory "proxy"         set        not read                      a proxy *
 //	a directory "proxy"         not set    –                             refused, because etcd wouldn't start there
@@ -168,20 +168,14 @@ func (m *starter) addOpenTo() error {
 	return err
 }
 
-// startPromoted runs the agent, which gives etcd the settings of its promotion. Up to 0.5.0, this command ran etcd
-// alone, so it still runs etcd alone if the settings are such that only etcd accepts them.
+// startPromoted runs the agent, which gives etcd the settings of its promotion.
 func (m *starter) startPromoted(ctx context.Context, valuesErr error) error {
+	if valuesErr != nil {
+		return valuesErr
+	}
 	delete(m.values, "proxy")
 	m.conf, m.proxyErr = m.values.Parse()
-	err := cmp.Or(valuesErr, m.proxyErr)
-	if where := m.values.ForcedBy(); where != "" {
-		err = fmt.Errorf("%s is set", where)
-	}
-	if err == nil {
-		return m.becomeProxy(ctx)
-	}
-	m.env.Notef("etcd starts without the settings of its promotion: %v", err)
-	return m.becomeEtcd(ctx)
+	return m.becomeProxy(ctx)
 }
 
 // checkNames returns an error if a peer URL in --initial-cluster has no name. A proxy accepts that, but
@@ -239,10 +233,6 @@ func (m *starter) becomeProxy(ctx context.Context) error {
 		return m.proxyErr
 	}
 	m.conf.DataVersion = func() string { return storage.ReadVersion(storage.Paths{DataDir: m.conf.DataDir}) }
-	m.conf.ForcedBy = func() string {
-		values, _ := config.ReadEtcd(m.Args, m.env.Getenv) // the config file may have been edited
-		return values.ForcedBy()
-	}
 	m.conf.MemberEtcd = m.Etcd
 	if strings.Contains(m.Etcd, "/") { // "proxy promote" offers this path, and may run in another directory
 		m.conf.MemberEtcd, _ = filepath.Abs(m.Etcd)
