@@ -176,7 +176,7 @@ func (j *journal) read() error {
 
 func (j *journal) write(step, event string) error { return j.append(entry{Step: step, Event: event}) }
 
-// store replaces the stored plan. Earlier releases ignore the entry.
+// store replaces the stored plan.
 func (j *journal) store(plan Plan) error {
 	err := j.append(entry{Step: stepUpdate, Event: eventDone, Plan: &plan})
 	if err == nil {

@@ -297,9 +297,11 @@ func TestFormat1Variants(t *testing.T) {
 			put(t, filepath.Join(dir, etcd.Database), "") // the learner's, whose log is elsewhere
 		}
 		p := openDir(t, dir)
-		p.storeChanges()
-		if state := p.State(); state.Phase != test.want || state.MemberID == 0 || state.Plan.Leftover || !p.journal.isFormat1 {
-			t.Errorf("%+v: got %+v with %+v", test, state, state.Plan)
+		p.storeChanges() // this may convert the journal
+		for _, state := range []State{p.State(), openDir(t, dir).State()} {
+			if state.Phase != test.want || state.MemberID == 0 || state.Plan.Leftover {
+				t.Errorf("%+v: got %+v with %+v", test, state, state.Plan)
+			}
 		}
 	}
 }
@@ -313,12 +315,11 @@ func TestOutside(t *testing.T) {
 		want          string
 	}{
 		{"", "", false, ""},
-		{"", "", true, "run: kill "},
+		{"", "", true, "process "},
 		{`"unit":"etcd-m2.service",`, "", false, ""},
-		{`"unit":"x; reboot",`, "multi-user.target.wants/x; reboot", false, ""},
-		{`"unit":"ssh.service",`, "multi-user.target.wants/ssh.service", false, ""},
-		{`"unit":"etcd-m2.service",`, "multi-user.target.wants/etcd-m2.service", false, "run: systemctl disable --now etcd-m2.service; then"},
-		{`"unit":"p.service","drop_in":true,`, "p.service.d/zz-etcdops-member.conf", true, "zz-etcdops-member.conf && systemctl daemon-reload && systemctl restart p.service; then"},
+		{"", "multi-user.target.wants/ssh.service", false, ""},
+		{`"unit":"etcd-m2.service",`, "multi-user.target.wants/etcd-m2.service", false, "systemd"},
+		{`"unit":"p.service","drop_in":true,`, "p.service.d/zz-etcdops-member.conf", true, "systemd"},
 	} {
 		if unitDir = t.TempDir(); test.file != "" {
 			put(t, filepath.Join(unitDir, test.file), "")
@@ -333,7 +334,7 @@ func TestOutside(t *testing.T) {
 			}
 			defer lock.Close()
 		}
-		if e := p.InTheWay(); (e == nil) != (test.want == "") || e != nil && !strings.Contains(e.TakeOverHint().String(), test.want) {
+		if e := p.InTheWay(); (e == nil) != (test.want == "") || e != nil && !strings.HasPrefix(e.RunBy, test.want) {
 			t.Errorf("%+v: got %+v", test, e)
 		}
 		if err := p.adopt(); err != nil || openDir(t, dir).Outside() != nil {

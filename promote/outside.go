@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
-	"strings"
 
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
@@ -35,15 +33,19 @@ func (o *Outside) file() string {
 
 // OutsideError reports that the member's etcd isn't the agent's child: it is running, or a unit starts it.
 type OutsideError struct {
-	Name    string
-	RunBy   string // such as "etcd-m4.service" or "process 812"
-	command string // the shell command that stops that etcd for good; "" if unknown
+	Name  string
+	RunBy string // such as "systemd" or "process 812"
 
-	running, startsProxy bool
+	running bool
 }
 
 func (e *OutsideError) Error() string {
-	return fmt.Sprintf("an earlier version of etcdops started the etcd of %s, which is still run by %s", e.Name, e.RunBy)
+	return fmt.Sprintf("etcdops 0.1.0 started the etcd of %s, which is still run by %s", e.Name, e.RunBy)
+}
+
+// TakeOverHint says how to make an agent run the member.
+func (e *OutsideError) TakeOverHint() prose.Text {
+	return `move it into the proxy's service, as docs/upgrading.md says under "A member from 0.1.0"`
 }
 
 // Outside returns nil unless something else runs the member's etcd.
@@ -66,53 +68,16 @@ func (j *journal) outside() *OutsideError {
 		e.running = pid != 0 || errors.Is(err, datadir.ErrLocked)
 	}
 
-	// The unit names are validated, because root is told to run the command, and the service's user can write the journal.
 	_, missing := os.Lstat(o.file())
-	hasUnit := missing == nil && unitName.MatchString(o.Unit) && (o.DropIn || strings.HasPrefix(o.Unit, "etcd-"))
-	hasProxyUnit := unitName.MatchString(o.ProxyUnit)
-	e.startsProxy = hasUnit && hasProxyUnit
-
 	switch {
-	case hasUnit && o.DropIn:
-		e.RunBy, e.command = o.Unit, "rm "+o.file()+" && systemctl daemon-reload && systemctl restart "+o.Unit
-	case hasUnit:
-		e.RunBy, e.command = o.Unit, "systemctl disable --now "+o.Unit
-		if hasProxyUnit {
-			e.command += " && systemctl enable --now " + o.ProxyUnit
-		}
+	case o.Unit != "" && missing == nil: // even if it is stopped, the next boot starts it
+		e.RunBy = "systemd"
 	case !e.running:
 		return nil
 	case pid != 0:
-		e.RunBy, e.command = fmt.Sprint("process ", pid), fmt.Sprint("kill ", pid)
-		if hasProxyUnit {
-			e.command += " && systemctl enable " + o.ProxyUnit
-		}
+		e.RunBy = fmt.Sprint("process ", pid)
 	}
 	return e
-}
-
-var unitName = regexp.MustCompile(`^\w[\w@:.-]*\.service$`)
-
-// stopCost begins the hints that stop that etcd.
-const stopCost = "unless `etcdops members --may-stop NAME` agrees, writes fail while the member is stopped; "
-
-// StopHint says how to stop that etcd for good.
-func (e *OutsideError) StopHint() prose.Text { return stopCost + e.howToStop() }
-
-// TakeOverHint says how to make an agent run the member, if no agent is running.
-func (e *OutsideError) TakeOverHint() prose.Text {
-	hint := stopCost + "to let etcdops run it, " + e.howToStop()
-	if e.startsProxy {
-		return hint
-	}
-	return hint + "; then start the proxy with the same flags as before"
-}
-
-func (e *OutsideError) howToStop() prose.Text {
-	if e.command == "" {
-		return "stop that process"
-	}
-	return prose.F("run: `%s`", e.command)
 }
 
 // InTheWay is like Outside, but returns nil if a proxy can run beside that etcd. Call it before Resume.

@@ -211,7 +211,7 @@ func (p *Promoter) storeChanges() {
 		p.Logger.Info("the member's data was restored", "cluster_id", j.Plan.ClusterID, "member_id", j.MemberID)
 		plan.ClusterID = j.Plan.ClusterID
 	}
-	if reflect.DeepEqual(plan, j.stored) || j.isFormat1 { // until the promotion continues, 0.1.0 can still read the journal
+	if reflect.DeepEqual(plan, j.stored) {
 		return
 	}
 	var err error

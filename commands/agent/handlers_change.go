@@ -130,7 +130,7 @@ func explain(err error, change control.Change, phase promote.Phase) *console.Fai
 	case errors.As(err, new(*promote.NoFlagError)):
 		f.Hint = "check its spelling; if it is a setting of the service, remove it there"
 	case errors.As(err, &outside):
-		f.Hint = outside.StopHint() + "; then repeat this command"
+		f.Hint = outside.TakeOverHint() + "; then repeat this command"
 	case errors.As(err, &voter):
 		f.Hint = prose.F("continue with: `etcdops proxy promote --continue`; or remove the member yourself: `etcdops etcdctl member remove %s`", voter.ID)
 	case errors.As(err, &replaced):
