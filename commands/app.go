@@ -15,9 +15,11 @@ import (
 	"etcdops/commands/agent"
 	"etcdops/commands/builtin"
 	"etcdops/commands/cmdline"
+	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/logs"
 	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/local"
 )
 
 const programName = "etcdops"
@@ -25,7 +27,7 @@ const programName = "etcdops"
 // Env is the environment of a command.
 type Env struct {
 	console.Console
-	lookup.Machine
+	local.Machine
 
 	// Journaled receives a line "STEP EVENT" after each new entry in a promotion's journal. Tests
 	// use these lines to interrupt promotions.
@@ -44,7 +46,7 @@ type Env struct {
 func NewEnv(stdin io.Reader, stdout, stderr io.Writer) *Env {
 	kept := agent.TakePorts() // before the variables are copied
 	env := &Env{Console: console.New(stdin, stdout, stderr), kept: kept, Journaled: io.Discard, Etcd: runBuiltInEtcd, Exec: syscall.Exec}
-	env.Machine = lookup.ThisMachine(env.Getenv)
+	env.Machine = local.ThisMachine(env.Getenv)
 	return env
 }
 
@@ -99,6 +101,15 @@ func runApp(ctx context.Context, env *Env, app *cli.App, argv []string) int {
 // finder returns the lookup.Finder that chooses the target of a command.
 func (env *Env) finder() lookup.Finder {
 	return lookup.Finder{Console: &env.Console, Machine: env.Machine}
+}
+
+// target returns the cluster of a command with lookup.LoginFlags and config.SourceFlags.
+func (env *Env) target(ctx context.Context, c *cli.Context, purpose lookup.Purpose) (*lookup.Target, error) {
+	login, err := env.finder().Login(ctx, config.NewGiven(c, env.Getenv), c.String("user"), c.String("password-file"))
+	if err != nil {
+		return nil, err
+	}
+	return env.finder().ForCluster(ctx, purpose, config.NewGiven(c, env.Getenv), login)
 }
 
 // with returns a copy that uses another console.

@@ -7,7 +7,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
 	"etcdops/commands/report"
 	"etcdops/discover"
 	"etcdops/discover/member"
@@ -51,7 +51,7 @@ func TestScreensOfDiscover(t *testing.T) {
 		test.change(s)
 		env, stdout, _ := testEnv()
 		env.StdoutWidth = 80
-		if err := report.NewDiscover(&lookup.Discovery{Discovery: s.Discovery, Origin: "These are the settings of " + through + "."}).Print(&env.Console, ""); err != nil {
+		if err := report.NewDiscover(&ask.Discovery{Discovery: s.Discovery, Origin: "These are the settings of " + through + "."}).Print(&env.Console, ""); err != nil {
 			t.Fatal(err)
 		}
 		for row, line := range strings.Split(stdout.String(), "\n") {

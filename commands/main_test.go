@@ -14,7 +14,7 @@ import (
 
 	"etcdops/commands/cmdline"
 	"etcdops/commands/console"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/local"
 	"etcdops/scripts/testkit/confine"
 	"etcdops/scripts/testkit/watchdog"
 )
@@ -41,7 +41,7 @@ func testEnv(environ ...string) (env *Env, stdout, stderr *bytes.Buffer) {
 	stdout, stderr = new(bytes.Buffer), new(bytes.Buffer)
 	env = &Env{
 		Console: console.Console{Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stderr, Environ: environ},
-		Machine: lookup.Machine{RunDirs: []string{"/dev/null/nobody registers here"}},
+		Machine: local.Machine{RunDirs: []string{"/dev/null/nobody registers here"}},
 		Etcd:    func(argv []string) { fmt.Fprintf(stdout, "etcd runs %q\n", argv) },
 		Exec: func(_ string, argv, environ []string) error {
 			fmt.Fprintln(stdout, argv, slices.DeleteFunc(environ, func(entry string) bool { return !strings.HasPrefix(entry, "ETCDCTL_") }))

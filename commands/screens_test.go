@@ -13,7 +13,8 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
+	"etcdops/commands/lookup/local"
 	"etcdops/commands/report"
 	"etcdops/discover"
 	"etcdops/discover/health"
@@ -376,7 +377,7 @@ func on(name, clientURL string, change func(*health.Row)) func(*health.Row) {
 	}
 }
 
-func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
+func (in screenCluster) cluster(depth health.Depth) *ask.Members {
 	since := time.Now().Add(-12 * time.Minute)
 	members := slices.Clone(in.members)
 	for i := range members {
@@ -412,7 +413,7 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 	if isHidden {
 		source = discover.SourceEndpoints
 	}
-	answer := &lookup.Members{Through: through, HasProxy: true, Members: control.Members{
+	answer := &ask.Members{Through: through, HasProxy: true, Members: control.Members{
 		Source: source, ClusterID: 0x6f0216a79109344e,
 		Evidence: health.Evidence{At: time.Now(), Depth: depth, Members: members, WritesFailSince: &since, Own: own, OnlyRemoved: removed, ListUnconfirmed: isHidden},
 		TLSFiles: &remote.TLSFiles{CA: "/etc/etcdops/ca.crt", Cert: "/etc/etcdops/client.crt", Key: "/etc/etcdops/client.key"},
@@ -440,8 +441,8 @@ func (in screenCluster) cluster(depth health.Depth) *lookup.Members {
 	return answer
 }
 
-func (in screenCluster) status() *lookup.Status {
-	r := &lookup.Status{Agent: &lookup.Agent{Registration: &control.Registration{Unit: "etcdops.service", DataDir: "/var/lib/etcdops"}}}
+func (in screenCluster) status() *ask.Status {
+	r := &ask.Status{Agent: &local.Agent{Registration: &control.Registration{Unit: "etcdops.service", DataDir: "/var/lib/etcdops"}}}
 	r.Status = admin.Status{PID: 812, Mode: "on", ListenClientURLs: []string{"http://127.0.0.1:2379"}, Started: time.Now().Add(-12 * 24 * time.Hour)}
 	if len(in.members) == 0 {
 		r.Status.NotReady = []prose.Text{"no member reached: http://127.0.0.1:2380: connection refused"}

@@ -27,8 +27,6 @@ type Resolution struct {
 	// Stray is the member that answered first as a cluster of one, if the search has chosen a larger cluster that lists
 	// this member.
 	Stray *member.Member `json:"-"`
-	// IsPartial means that the search might have got more answers without Config.IsQuick.
-	IsPartial bool `json:"-"`
 
 	list      member.List
 	firstPeer string // see Precedence
@@ -91,7 +89,7 @@ func Resolve(ctx context.Context, config Config) (*Resolution, error) {
 	s := newSearch(config)
 	chosen := s.run(ctx, known)
 
-	r := &Resolution{Sources: s.describeSources(chosen), IsPartial: chosen.IsPartial}
+	r := &Resolution{Sources: s.describeSources(chosen)}
 	err := s.errorOf(ctx, chosen)
 	if err == nil {
 		r.setList(chosen, config.Members.OnlyTLS)

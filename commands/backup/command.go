@@ -19,6 +19,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
 	"etcdops/commands/maintenance"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
@@ -60,7 +61,7 @@ type run struct {
 	*console.Console
 	to     Destination
 	format string
-	answer *lookup.Members
+	answer *ask.Members
 	direct maintenance.Direct
 
 	damaged health.Rows // the members whose own database has turned out to be damaged
@@ -68,16 +69,13 @@ type run struct {
 
 // Run saves the target's cluster, and prints the result in a format.
 func Run(ctx context.Context, c *console.Console, target *lookup.Target, to Destination, format string) error {
-	answer, err := target.Members(ctx, lookup.Question{Depth: health.DepthStatus, ToMaintain: true})
+	answer, err := target.Members(ctx, ask.Question{Depth: health.DepthStatus})
 	if err != nil {
 		return err
 	}
-	if err := target.CheckStock(ctx, answer.Evidence.Members); err != nil {
-		return err
-	}
 	sources, err := chooseSources(answer.Evidence, answer.ByPreference(answer.Here(ctx)), target.NamedMember(ctx, answer))
-	if _, isPipe := to.(*pipe); isPipe && len(sources) > 0 {
-		err = checkForPipe(err, doubtAbout(&sources[0], answer.Evidence, nil))
+	if _, isPipe := to.(*pipe); isPipe && err == nil {
+		err = checkForPipe(doubtAbout(&sources[0], answer.Evidence, nil))
 	}
 	if err != nil {
 		return err

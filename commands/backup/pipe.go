@@ -3,7 +3,6 @@ package backup
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -43,13 +42,10 @@ func openPipe(c *console.Console, keep int) (*pipe, error) {
 	return &pipe{c}, nil
 }
 
-// checkForPipe returns an error if a backup is refused or doubtful. In a pipe, it would have no name that shows this.
-func checkForPipe(refusal error, doubt string) error {
-	if failure, ok := errors.AsType[*console.Failure](refusal); ok {
-		failure.Hint = "save a file instead of a pipe; " + failure.Hint
-	}
-	if refusal != nil || doubt == "" {
-		return refusal
+// checkForPipe returns an error if there is a doubt about a backup. In a pipe, it would have no name that shows this.
+func checkForPipe(doubt string) error {
+	if doubt == "" {
+		return nil
 	}
 	return console.Fail(console.ExitFailed, fmt.Errorf("nothing was written: %s", doubt), "to save it anyway, name a file instead of -")
 }
@@ -60,7 +56,7 @@ func (p *pipe) Close() error { return nil }
 func (p *pipe) create(int64) (*draft, error) { return newTemporary(p.Console) }
 
 func (p *pipe) finish(ctx context.Context, verified *draft, result *Result, saved newBackup, format string) error {
-	if err := checkForPipe(nil, saved.doubt); err != nil {
+	if err := checkForPipe(saved.doubt); err != nil {
 		return err
 	}
 

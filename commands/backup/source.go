@@ -8,8 +8,6 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover/health"
-	"etcdops/discover/member"
-	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
 
@@ -17,19 +15,15 @@ import (
 // the preferred one first. named is the only member in --endpoints, or nil.
 func chooseSources(e health.Evidence, candidates health.Rows, named *health.Row) (health.Rows, error) {
 	verdict := health.Judge(e)
-	if named != nil && named.Answers() {
+	if named != nil {
 		if verdict.Has(health.Split) { // the operator has chosen the half
 			return health.Rows{*named}, nil
 		}
 		candidates = slices.Concat(health.Rows{*named}, candidates)
 	}
 
-	voters := candidates.Voters()
-	switch {
-	case verdict.Has(health.Split):
-		return nil, console.Fail(console.ExitRefused, fmt.Errorf("can't tell which half of the split cluster to save: %s", verdict.HalfNames()),
-			"save each half to a file of its own, with one of its members in --endpoints; see `etcdops help split`")
-	case len(voters) == 0:
+	voters := candidates.Voters().Without(verdict.With(health.OtherHalf)...)
+	if len(voters) == 0 {
 		return nil, console.Fail(console.ExitNoCluster, errors.New("no voter answers at its client URL"), "see why with: `etcdops members`")
 	}
 
@@ -50,7 +44,7 @@ func chooseSources(e health.Evidence, candidates health.Rows, named *health.Row)
 			return cmp.Or(cmp.Compare(a.Revision, b.Revision), cmp.Compare(a.RaftAppliedIndex, b.RaftAppliedIndex))
 		}))
 	}
-	return sources, CheckStray(&sources[0], e, 0)
+	return sources, nil
 }
 
 // doubtAbout says why a member's snapshot may lack some of the cluster's data, or returns "". alarms are the snapshot's.
@@ -64,30 +58,4 @@ func doubtAbout(from *health.Row, e health.Evidence, alarms []string) string {
 		return fmt.Sprintf("no voter that answers has a quorum, so the backup from %s may lack the last writes", from.Name)
 	}
 	return ""
-}
-
-// CheckStray returns an error if a member is a stray member that nobody has chosen, or is empty beside another cluster or
-// half. If auth hides whether another cluster lists the member, that cluster only counts above the revision trusted.
-func CheckStray(m *health.Row, e health.Evidence, trusted int64) error {
-	verdict := health.Judge(e)
-	hint := prose.F("to see which data counts, run `etcdops members`; to save %s anyway, add `%s`", m.Name, console.Quote("--endpoints", m.AnsweredAt))
-	for _, other := range e.Foreign {
-		isStray := other.ListsMember && verdict.Has(health.Stray)
-		mayBeStray := other.NeedsUser && other.Revision > trusted
-		if (isStray || mayBeStray) && !e.IsChosen {
-			hint = prose.F("to save that cluster, add `%s`; to save %s, add `%s`",
-				console.Quote("--endpoints", cmp.Or(other.ClientURL, "URL")), m.Name, console.Quote("--endpoints", m.AnsweredAt))
-			return console.UsageError(hint, "%s runs alone, and may be a stray member of cluster %s", m.Name, other.ClusterID)
-		}
-	}
-	if e.StrayOf != 0 {
-		return console.UsageError(hint, "%s runs alone, and cluster %s has had a higher revision", m.Name, e.StrayOf)
-	}
-
-	isInPlaceOf := func(other health.Row) bool { return other.OtherClusterID != 0 }
-	hasRival := len(e.Foreign) > 0 || verdict.Has(health.Split) || slices.ContainsFunc(e.Members, isInPlaceOf)
-	if m.Revision == member.EmptyRevision && hasRival {
-		return console.UsageError(hint, "%s has never stored a key, and isn't the only etcd that the settings lead to", m.Name)
-	}
-	return nil
 }

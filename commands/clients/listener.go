@@ -16,6 +16,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/local"
 	"etcdops/promote"
 	"etcdops/proxy/traffic"
 )
@@ -29,7 +30,7 @@ func KeyFlag() cli.Flag {
 type Listener struct {
 	records *control.Traffic
 	console *console.Console
-	agent   *lookup.Agent
+	agent   *local.Agent
 	proxy   string // the proxy's name on the screen
 	filter  traffic.Filter
 	began   time.Time

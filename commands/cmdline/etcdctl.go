@@ -104,11 +104,6 @@ func (l *Etcdctl) ReadsSnapshot() bool {
 // RestoresSnapshot reports whether the command is "snapshot restore", and doesn't just ask for its help.
 func (l *Etcdctl) RestoresSnapshot() bool { return !l.help && l.runs("snapshot", "restore") }
 
-// OnlyReads reports whether the command changes neither the cluster nor a file.
-func (l *Etcdctl) OnlyReads() bool {
-	return len(l.words) > 0 && (isIn("get watch endpoint", l.words[0]) || slices.Equal(l.words, []string{"member", "list"}))
-}
-
 // SavesSnapshot reports whether the command is a backup.
 func (l *Etcdctl) SavesSnapshot() bool { return !l.help && l.runs("snapshot", "save") }
 

@@ -74,16 +74,14 @@ func LoginOfEtcdctl(user, password string) remote.Credentials {
 // EtcdctlFileVariables are etcdctl's variables for TLS files.
 var EtcdctlFileVariables = []string{"ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"}
 
-// WithEtcdctlFiles is like WithEtcdctl, but only adds the TLS files. It returns nil if that changes nothing.
+// WithEtcdctlFiles is like WithEtcdctl, but only adds the CA if c has none, and the certificate and its key if c has none.
 func (c *Config) WithEtcdctlFiles(getenv func(string) string) (*Config, error) {
-	with, err := c.WithEtcdctl(func(name string) string {
-		if slices.Contains(EtcdctlFileVariables, name) {
+	own := c.MemberFiles()
+	lacks := map[string]bool{"ETCDCTL_CACERT": own.CA == "", "ETCDCTL_CERT": own.Cert == "", "ETCDCTL_KEY": own.Key == ""}
+	return c.WithEtcdctl(func(name string) string {
+		if lacks[name] {
 			return getenv(name)
 		}
 		return ""
 	})
-	if err != nil || with.MemberFiles() == c.MemberFiles() {
-		return nil, err
-	}
-	return with, nil
 }

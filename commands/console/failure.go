@@ -165,3 +165,6 @@ func (c *Console) Report(command string, err error, format string) int {
 	}
 	return f.Code
 }
+
+// WithHint returns an error and its hint as one line, for a note.
+func WithHint(err error) prose.Text { return prose.F("%s; %s", prose.OfError(err), Hint(err)) }

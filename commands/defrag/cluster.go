@@ -14,6 +14,8 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
+	"etcdops/commands/lookup/local"
 	"etcdops/commands/maintenance"
 	"etcdops/discover/clock"
 	"etcdops/discover/health"
@@ -38,7 +40,7 @@ const (
 type cluster struct {
 	*health.Verdict
 	id      member.ClusterID
-	through string // see lookup.Members
+	through string // see ask.Members
 	caller  maintenance.Caller
 	user    remote.Credentials
 	at      time.Time
@@ -82,18 +84,18 @@ func (r *run) readAt(ctx context.Context, depth health.Depth) error {
 	// an alarm may be disarmed without a count.
 	mayDisarm := r.counted == nil && r.cluster != nil && r.cluster.Has(health.Full)
 	isQuick := depth != health.DepthHeartbeats && !mayDisarm
-	answer, err := r.target.Members(ctx, lookup.Question{Depth: depth, Collector: &r.collector, ToMaintain: true, IsQuick: isQuick})
+	answer, err := r.target.Members(ctx, ask.Question{Depth: depth, Collector: &r.collector, IsQuick: isQuick})
 	switch {
 	case ctx.Err() != nil:
 		return ctx.Err()
-	case err != nil && r.cluster != nil: // the cluster has answered before
+	case err != nil && r.cluster != nil && !errors.Is(err, lookup.ErrRefused): // the cluster has answered before
 		return console.MarkRetryable(err)
 	case err != nil:
 		return err
 	case r.cluster != nil && answer.ClusterID != r.cluster.id:
 		return refusal(seeMembers, "%w", &member.WrongClusterError{Pinned: r.cluster.id, Seen: answer.ClusterID})
 	case answer.Limit == health.NeedsCertificates:
-		return console.WithReason(console.ReasonPermission, refusal(lookup.AsRoot, "this user has no certificates for the members"))
+		return console.WithReason(console.ReasonPermission, refusal(local.AsRoot, "this user has no certificates for the members"))
 	}
 
 	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, answer.Login, time.Now()}
@@ -119,8 +121,6 @@ func (c *cluster) usable() error {
 	hidden := c.Members.Voters().Serving().Where(func(m *health.Row) bool { return m.NeedsUser })
 	hasAuth := slices.ContainsFunc(c.Members, func(m health.Row) bool { return m.Auth })
 	switch {
-	case c.Has(health.Split):
-		return refusal("see `etcdops help split`", "%s", c.Describe(c.Only(health.Split)[0]))
 	case c.Has(health.Corrupt), c.Has(health.DataDiffers):
 		return refusal("repair that first: see `etcdops help data-differs`", "the members have different data")
 	case c.user.Name == "" && (len(hidden) > 0 || hasAuth): // during NOSPACE, old releases let anybody compact

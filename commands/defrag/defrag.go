@@ -95,9 +95,6 @@ func (r *run) plan(ctx context.Context) error {
 	if isRetryable(err) && r.cluster != nil && len(plan.MayBeBlocked(r.cluster.Verdict)) > 0 {
 		err = r.awaitOtherRun(ctx)
 	}
-	if err == nil {
-		err = r.target.CheckStock(ctx, r.cluster.Members)
-	}
 	if err != nil {
 		return err
 	}

@@ -127,9 +127,7 @@ func TestPlan(t *testing.T) {
 
 // Some objections aren't about one member's state. No flag overrides them either.
 func TestUnusableReadings(t *testing.T) {
-	otherHalf := member.Half{Members: []member.Member{{ID: 9, Name: "m9"}}, Answers: true}
 	for name, change := range map[string]func(*health.Evidence){
-		"the cluster is split":           func(e *health.Evidence) { e.Halves = []member.Half{otherHalf} },
 		"the member list is unconfirmed": func(e *health.Evidence) { e.ListUnconfirmed = true },
 		"a member refuses the user":      func(e *health.Evidence) { e.Members[1].NeedsUser = true },
 	} {

@@ -15,7 +15,7 @@ package diagnosis
 import (
 	"slices"
 
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
 	"etcdops/discover/health"
 )
 
@@ -44,7 +44,7 @@ type Cluster struct {
 }
 
 // OfCluster completes the evidence in answers, and judges it.
-func OfCluster(answers *lookup.Members) *Cluster {
+func OfCluster(answers *ask.Members) *Cluster {
 	e := &answers.Evidence
 	missedList := e.ListUnconfirmed && answers.Login.Name != "" && !needsUser(e.Members)
 

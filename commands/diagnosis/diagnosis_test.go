@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
@@ -13,8 +13,8 @@ import (
 )
 
 // healthyAnswers returns the answers of an agent with an https URL, whose cluster has one healthy member.
-func healthyAnswers() *lookup.Status {
-	s := &lookup.Status{Cluster: new(lookup.Members)}
+func healthyAnswers() *ask.Status {
+	s := &ask.Status{Cluster: new(ask.Members)}
 	s.Status.ListenClientURLs = []string{"https://127.0.0.1:2379"}
 	s.Cluster.Evidence.Members = health.Rows{{ID: 1, Name: "m1", Role: health.RoleVoter, Status: member.Healthy, Serves: true}}
 	return s
@@ -38,31 +38,31 @@ func TestChecks(t *testing.T) {
 	expired := []admin.CertificateFile{{Use: admin.Listener, NotAfter: time.Now().Add(-time.Hour)}}
 	early := admin.CertificateFile{Use: admin.Listener, IsCA: true, NotBefore: time.Now().Add(time.Hour), NotAfter: time.Now().Add(2 * time.Hour)}
 	for name, test := range map[string]struct {
-		change                   func(*lookup.Status)
+		change                   func(*ask.Status)
 		status, members, mayStop Result
 	}{
-		"healthy":   {func(*lookup.Status) {}, Passed, Passed, Passed},
-		"not ready": {func(s *lookup.Status) { s.Status.NotReady = []prose.Text{"draining"} }, NotReady, Passed, Passed},
-		"expired":   {func(s *lookup.Status) { s.Stats.CertificateFiles = expired }, LockedOut, Passed, Passed},
-		"expired, beside a plain URL": {func(s *lookup.Status) {
+		"healthy":   {func(*ask.Status) {}, Passed, Passed, Passed},
+		"not ready": {func(s *ask.Status) { s.Status.NotReady = []prose.Text{"draining"} }, NotReady, Passed, Passed},
+		"expired":   {func(s *ask.Status) { s.Stats.CertificateFiles = expired }, LockedOut, Passed, Passed},
+		"expired, beside a plain URL": {func(s *ask.Status) {
 			s.Stats.CertificateFiles = expired
 			s.Status.ListenClientURLs = append(s.Status.ListenClientURLs, "http://127.0.0.1:2378")
 		}, Passed, Passed, Passed},
-		"issuer not valid yet": {func(s *lookup.Status) {
+		"issuer not valid yet": {func(s *ask.Status) {
 			s.Stats.CertificateFiles = []admin.CertificateFile{early}
 			s.Stats.CertificateFiles[0].IsAwaited = true
 		}, LockedOut, Passed, Passed},
-		"early renewal of a CA":   {func(s *lookup.Status) { s.Stats.CertificateFiles = []admin.CertificateFile{early} }, Passed, Passed, Passed},
-		"etcd refuses clients":    {func(s *lookup.Status) { s.Stats.RefusesClients = new(prose.Problem) }, LockedOut, Passed, Passed},
-		"another fault in a file": {func(s *lookup.Status) { s.Stats.TLSWarnings = []prose.Problem{{}} }, Passed, Passed, Passed},
-		"own member silent":       {func(s *lookup.Status) { s.Cluster.Own = &health.Own{ID: 1, Silent: true} }, OwnSilent, Passed, Passed},
-		"member down": {func(s *lookup.Status) {
+		"early renewal of a CA":   {func(s *ask.Status) { s.Stats.CertificateFiles = []admin.CertificateFile{early} }, Passed, Passed, Passed},
+		"etcd refuses clients":    {func(s *ask.Status) { s.Stats.RefusesClients = new(prose.Problem) }, LockedOut, Passed, Passed},
+		"another fault in a file": {func(s *ask.Status) { s.Stats.TLSWarnings = []prose.Problem{{}} }, Passed, Passed, Passed},
+		"own member silent":       {func(s *ask.Status) { s.Cluster.Own = &health.Own{ID: 1, Silent: true} }, OwnSilent, Passed, Passed},
+		"member down": {func(s *ask.Status) {
 			m := &s.Cluster.Evidence.Members[0]
 			m.Status, m.Serves = member.Unreachable, false
 		}, WritesFail, Unhealthy, Passed},
-		"another user":  {func(s *lookup.Status) { s.Cluster.Limit = health.NeedsLogin }, Passed, Limited, Limited},
-		"a hidden list": {func(s *lookup.Status) { s.Cluster.ListUnconfirmed = true }, Passed, Passed, Unconfirmed},
-		"no list after a login": {func(s *lookup.Status) {
+		"another user":  {func(s *ask.Status) { s.Cluster.Limit = health.NeedsLogin }, Passed, Limited, Limited},
+		"a hidden list": {func(s *ask.Status) { s.Cluster.ListUnconfirmed = true }, Passed, Passed, Unconfirmed},
+		"no list after a login": {func(s *ask.Status) {
 			s.Cluster.ListUnconfirmed = true
 			s.Cluster.Login.Name = "root"
 		}, Passed, Unconfirmed, Unconfirmed},

@@ -3,6 +3,8 @@ package lookup
 import (
 	"strings"
 	"testing"
+
+	"etcdops/commands/lookup/local"
 )
 
 func TestClientURL(t *testing.T) {
@@ -18,7 +20,7 @@ func TestClientURL(t *testing.T) {
 		{listeners: "https://[::]:1", want: "https://127.0.0.1:1"},
 		{listeners: "https://0.0.0.0:1", isAutoTLS: true, want: "https://0.0.0.0:1"},
 	} {
-		if got := DialURL(preferredURL(strings.Fields(tc.listeners), tc.wantsTLS), 7, tc.isAutoTLS); got != tc.want {
+		if got := local.DialURL(preferredURL(strings.Fields(tc.listeners), tc.wantsTLS), 7, tc.isAutoTLS); got != tc.want {
 			t.Errorf("%+v: got %s", tc, got)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/local"
 	"etcdops/commands/platform"
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
@@ -48,7 +48,7 @@ func (cmd *command) find(ctx context.Context) (localMember, error) {
 			case state.Phase != promote.PhaseProxy:
 				return &running{cmd, agent}, cmd.checkVariables(ctx, agent.DataDir)
 			}
-		} else if !errors.Is(err, lookup.ErrNoProxy) {
+		} else if !errors.Is(err, local.ErrNoProxy) {
 			return nil, console.Fail(console.ExitRefused, err, nameDataHint+", as its user or as root")
 		}
 	}

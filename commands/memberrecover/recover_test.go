@@ -17,6 +17,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/local"
 	"etcdops/commands/platform"
 	"etcdops/discover"
 	"etcdops/discover/datadir"
@@ -44,7 +45,7 @@ func writeFile(t *testing.T, path, text string) {
 func newCommand(root string) *command {
 	env := &console.Console{Stdout: io.Discard, Stderr: io.Discard}
 	env.SetColor(console.ColorNever)
-	return &command{Finder: lookup.Finder{Console: env, Machine: lookup.Machine{Root: root}}}
+	return &command{Finder: lookup.Finder{Console: env, Machine: local.Machine{Root: root}}}
 }
 
 func codeOf(err error) int {

@@ -1,6 +1,7 @@
 package platform
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -21,6 +22,19 @@ func (e *Etcd) DataDir() string {
 		return filepath.Join(root, "/var/lib/etcd/default") // the package's unit sets it
 	}
 	return dir
+}
+
+// HasData reports whether this user sees a member in the data directory.
+func (e *Etcd) HasData() bool { return e.DataDir() != "" && e.statData() == nil }
+
+// LacksData reports whether the data directory is known, and has no member.
+func (e *Etcd) LacksData() bool {
+	return e.DataDir() != "" && !e.HasData() && !errors.Is(e.statData(), fs.ErrPermission)
+}
+
+func (e *Etcd) statData() error {
+	_, err := os.Stat(filepath.Join(e.DataDir(), datadir.MemberDir))
+	return err
 }
 
 // WrongOwner names a file of the member that belongs to root although its data directory is another user's, and says how

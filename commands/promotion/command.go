@@ -14,6 +14,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/local"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
@@ -28,7 +29,7 @@ type command struct {
 	env    *console.Console
 	finder lookup.Finder
 	opts   *Options
-	proxy  *lookup.Agent
+	proxy  *local.Agent
 	client *control.Client
 	login  remote.Credentials
 
@@ -76,7 +77,7 @@ func run(ctx context.Context, finder lookup.Finder, opts *Options, change attemp
 		err = d.repeat(ctx, state, change)
 	} else if !control.IsNotRunning(stateErr) {
 		return d.proxy.Failure(ctx, stateErr)
-	} else if err = d.withoutAgent(ctx); errors.Is(err, lookup.ErrNoProxy) {
+	} else if err = d.withoutAgent(ctx); errors.Is(err, local.ErrNoProxy) {
 		return d.proxy.Failure(ctx, stateErr)
 	}
 
@@ -156,7 +157,7 @@ func (cmd *command) logIn(ctx context.Context) (err error) {
 	agent := config.Given{Variables: config.Values{}, Flags: config.Values{}}
 	agent.AddFlag("data-dir", cmd.proxy.DataDir)
 	if cmd.login, err = cmd.finder.Login(ctx, agent, cmd.opts.User, cmd.opts.PasswordFile); err == nil && cmd.login.Name == "" {
-		cmd.login = cmd.proxy.EtcdctlLogin(ctx)
+		cmd.login = cmd.finder.EtcdctlLogin(ctx, cmd.proxy)
 	}
 	cmd.hasLogin = err == nil
 	return err

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"etcdops/commands/control"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/local"
 	"etcdops/discover/datadir"
 	"etcdops/promote"
 	"etcdops/promote/preflight"
@@ -128,7 +128,7 @@ func (a *fakeAgent) connect(t *testing.T, opts *Options) *command {
 	env, _, _ := testEnv()
 	return &command{
 		Change: control.ChangeOf(opts.Request.Demote), env: env, opts: opts, hasLogin: true,
-		proxy: &lookup.Agent{Registration: registration}, client: registration.Client(),
+		proxy: &local.Agent{Registration: registration}, client: registration.Client(),
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/local"
 	"etcdops/promote"
 )
 
@@ -15,8 +16,8 @@ import (
 func Demote(ctx context.Context, finder lookup.Finder, opts *Options) error {
 	opts.Request = promote.Request{Demote: true}
 	err := run(ctx, finder, opts, (*command).demote)
-	if errors.Is(err, lookup.ErrNoProxy) {
-		return console.Fail(console.ExitNoProxy, err, "if it has exited, "+lookup.StartAgain+
+	if errors.Is(err, local.ErrNoProxy) {
+		return console.Fail(console.ExitNoProxy, err, "if it has exited, "+local.StartAgain+
 			"; for a member that wasn't made with proxy promote, run: `etcdops etcdctl member remove ID`; then start a proxy with the member's data directory and --discard-data")
 	}
 	return err

@@ -13,7 +13,8 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
+	"etcdops/commands/lookup/local"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
@@ -46,11 +47,11 @@ func (cmd *command) showManualSteps(id member.MemberID, variables promote.Variab
 }
 
 // withoutAgent answers "proxy promote" from a data directory in which no agent is running. It returns
-// lookup.ErrNoProxy unless the directory has a member from --stage env.
+// local.ErrNoProxy unless the directory has a member from --stage env.
 func (cmd *command) withoutAgent(ctx context.Context) error {
 	o := cmd.opts
 	if o.DataDir == "" || o.Abort || o.Request.Demote || o.Request.AddOnly {
-		return lookup.ErrNoProxy
+		return local.ErrNoProxy
 	}
 	if o.PasswordFile != "" {
 		_ = cmd.logIn(ctx) // while root can still read the file; finishStaged reports the error
@@ -68,7 +69,7 @@ func (cmd *command) showOutside(ctx context.Context, dir string) error {
 			return err
 		}
 	}
-	return lookup.ErrNoProxy
+	return local.ErrNoProxy
 }
 
 // resumeStaged runs --abort or --continue after --stage env. If nobody has started the member, --continue
@@ -107,7 +108,7 @@ func (cmd *command) finishStaged(ctx context.Context, staged *promote.Staged) (e
 	if err != nil {
 		return err
 	}
-	report, err := cmd.finder.Endpoints(conf, staged.Endpoints, cmd.login).Members(ctx, lookup.Question{Depth: health.DepthStatus})
+	report, err := cmd.finder.Endpoints(conf, staged.Endpoints, cmd.login).Members(ctx, ask.Question{Depth: health.DepthStatus})
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"etcdops/commands/console"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/local"
 	"etcdops/discover/prose"
 )
 
@@ -88,7 +88,7 @@ func (s service) afterBoot() prose.Text {
 func (s service) howToRestart() prose.Text {
 	switch {
 	case s.name == "":
-		return lookup.StartAgain + "."
+		return local.StartAgain + "."
 	case s.role == mainProcess:
 		return prose.F("run: `systemctl restart %s`", console.Quote(s.name))
 	}

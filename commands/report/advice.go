@@ -9,7 +9,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
 	"etcdops/commands/platform"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
@@ -27,12 +27,12 @@ type caller struct {
 	User     string   // the name from --user; may be ""
 	Environ  []string // NAME=value
 
-	File     *platform.Etcd // see lookup.Members
+	File     *platform.Etcd // see ask.Members
 	Platform *platform.Platform
-	Blocker  *lookup.Blocker
+	Blocker  *ask.Blocker
 
 	InFile         health.Rows // the member that etcd's settings file describes, if any
-	WrongOwner     prose.Text  // see lookup.Members
+	WrongOwner     prose.Text  // see ask.Members
 	EtcdConfig     string
 	ServerName     string
 	NeedsEndpoints bool

@@ -11,7 +11,7 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
 	"etcdops/commands/platform"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
@@ -33,7 +33,7 @@ func TestAdviceFitsThePlatform(t *testing.T) {
 		if !strings.Contains(down, want.log) || !strings.Contains(down, want.start) || strings.Contains(down, "promot") != want.promotes {
 			t.Errorf("%s, a stopped member: got\n%s", p.Name, down)
 		}
-		two := &lookup.Members{Platform: p}
+		two := &ask.Members{Platform: p}
 		two.Evidence.Members = cluster(fine, fine)
 		c := &console.Console{Stdout: new(strings.Builder)}
 		c.SetColor(console.ColorNever)
@@ -95,7 +95,7 @@ func TestOneFaultFitsTerminal(t *testing.T) {
 		"/var/lib/rancher/k3s/server/db/etcd/config":  "/var/lib/rancher/k3s/server/tls/etcd/",
 	} {
 		for name, rows := range clusters {
-			answers := &lookup.Members{Platform: platformAt(t, path), File: &platform.Etcd{Path: path, Guard: new(config.Guard)}}
+			answers := &ask.Members{Platform: platformAt(t, path), File: &platform.Etcd{Path: path, Guard: new(config.Guard)}}
 			answers.ClusterID, answers.Evidence = 1, health.Evidence{At: time.Now(), Depth: health.DepthLinks, Members: rows}
 			answers.TLSFiles = &remote.TLSFiles{CA: pki + "server-ca.crt", Cert: pki + "client.crt", Key: pki + "client.key"}
 			var screen strings.Builder

@@ -8,7 +8,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
 	"etcdops/discover/health"
 )
 
@@ -43,7 +43,7 @@ func TestNoQuorumFitsOneScreen(t *testing.T) {
 		"", "/etc/default/etcd", "/etc/kubernetes/manifests/etcd.yaml",
 		"/var/lib/rancher/k3s/server/db/etcd/config", "/var/lib/rancher/rke2/server/db/etcd/config",
 	} {
-		answers := &lookup.Members{Through: path}
+		answers := &ask.Members{Through: path}
 		answers.ClusterID, answers.At, answers.Depth = 1, time.Now(), health.DepthLinks
 		members := cluster(stopped, unreachable(health.NoConnection), survivor(9, 9))
 		members[0].Reason, members[1].Reason, members[2].Reason = "connection refused", "no connection in time", "it has no leader"

@@ -10,7 +10,8 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/diagnosis"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
+	"etcdops/commands/lookup/local"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
@@ -37,7 +38,7 @@ func (r *Members) Check() error {
 	case diagnosis.Passed:
 		return nil
 	case diagnosis.Limited:
-		return console.Permanent(console.FailHintOnly(console.ExitFailed, errors.New(r.Health.String()), lookup.AsRoot))
+		return console.Permanent(console.FailHintOnly(console.ExitFailed, errors.New(r.Health.String()), local.AsRoot))
 	case diagnosis.Unconfirmed:
 		return console.WithReason(console.ReasonCheckFailed, r.unconfirmedFailure("all members are healthy"))
 	default: // the members' reasons follow
@@ -186,7 +187,7 @@ func (r *Members) toStop(name string) (none health.Row, _ error) {
 	case err != nil:
 		return none, err
 	case evidence == diagnosis.Limited:
-		return none, console.Permanent(console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop. "+r.Health.Limit), lookup.AsRoot))
+		return none, console.Permanent(console.Fail(console.ExitFailed, errors.New("can't tell whether a member may stop. "+r.Health.Limit), local.AsRoot))
 	case evidence == diagnosis.Unconfirmed:
 		return none, r.unconfirmedFailure("a member may stop")
 	case len(named) == 0:
@@ -215,7 +216,7 @@ func (r *Members) unconfirmedFailure(claim string) error {
 }
 
 // MeasureFailure returns an error if no member could be measured.
-func MeasureFailure(m *lookup.Measurement) error {
+func MeasureFailure(m *ask.Measurement) error {
 	var reasons []string
 	for _, row := range m.Members {
 		if row.Measured {

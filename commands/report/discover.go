@@ -10,7 +10,7 @@ import (
 	"github.com/dustin/go-humanize/english"
 
 	"etcdops/commands/console"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
 	"etcdops/discover"
 	"etcdops/discover/member"
 )
@@ -28,7 +28,7 @@ type Discover struct {
 }
 
 // NewDiscover adds the settings for a proxy to the result of a search.
-func NewDiscover(d *lookup.Discovery) *Discover {
+func NewDiscover(d *ask.Discovery) *Discover {
 	return &Discover{Resolution: *d.Resolution, Precedence: d.Precedence, ConfigFile: d.ConfigFile, Advice: proxyBeside(d), origin: d.Origin}
 }
 

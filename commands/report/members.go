@@ -15,7 +15,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/diagnosis"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
 	"etcdops/discover"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
@@ -39,11 +39,11 @@ type Members struct {
 
 	restart prose.Text // how to restart a member; "" if that is unknown
 	join    prose.Text // how the platform adds a member; "" if a promotion does that
-	through string     // see lookup.Members
+	through string     // see ask.Members
 	foundIn string     // the sentence that names ConfigFile; "" if a flag has named the cluster instead
 	user    string     // the name from --user, or ""
 
-	login remote.Credentials // see lookup.Members
+	login remote.Credentials // see ask.Members
 
 	diagnosis  *diagnosis.Cluster
 	adviser    *adviser
@@ -52,11 +52,11 @@ type Members struct {
 
 // NewMembers adds the verdict and what to do to the evidence. The printed commands are for the etcd user who has
 // logged in, if any, and for a shell with these variables.
-func NewMembers(answers *lookup.Members, user string, environ []string) *Members {
+func NewMembers(answers *ask.Members, user string, environ []string) *Members {
 	return membersReport(answers, diagnosis.OfCluster(answers), user, environ)
 }
 
-func membersReport(answers *lookup.Members, d *diagnosis.Cluster, user string, environ []string) *Members {
+func membersReport(answers *ask.Members, d *diagnosis.Cluster, user string, environ []string) *Members {
 	verdict := d.Verdict
 	r := &Members{Members: answers.Members, Health: verdict, Writes: verdict.Writes(), Unchecked: verdict.Unchecked, diagnosis: d}
 	r.through, r.user, r.restart = answers.Through, user, cmp.Or(answers.Platform, anyPlatform).Restart

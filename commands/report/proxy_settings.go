@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"etcdops/commands/console"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
 	"etcdops/discover/prose"
 	"etcdops/discover/source"
 )
@@ -14,7 +14,7 @@ type setting struct{ name, value string }
 
 // proxyBeside returns how to run a proxy on a machine whose platform has a file with the cluster's settings. That proxy
 // leaves etcd's ports alone, and gives nobody new access to a certificate. The result is nil for other searches.
-func proxyBeside(d *lookup.Discovery) []console.Advice {
+func proxyBeside(d *ask.Discovery) []console.Advice {
 	var endpoints []string
 	for _, c := range d.Resolution.Clients {
 		if endpoint, err := source.ParseEndpoint(c.URL, false); c.Used && err == nil && strings.HasPrefix(endpoint, "http") {

@@ -11,7 +11,8 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/commands/diagnosis"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
+	"etcdops/commands/lookup/local"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/prose"
@@ -50,16 +51,16 @@ type Status struct {
 	member      string  // the name of this machine's member, if it has replaced the proxy
 	process     string  // the unit or the process ID
 	dataDir     string  // the data directory; unlike Status.DataDir, valid in this working directory
-	dataDirFlag string  // the flag that selects this proxy in other commands: see lookup.Agent.Flag
+	dataDirFlag string  // the flag that selects this proxy in other commands: see local.Agent.Flag
 }
 
 // NewStatus adds the verdict and what to do to an agent's answers. environ is as for NewMembers.
-func NewStatus(answers *lookup.Status, environ []string) *Status {
+func NewStatus(answers *ask.Status, environ []string) *Status {
 	agent, state, d := answers.Agent, &answers.State, diagnosis.OfAgent(answers)
 	r := &Status{
 		Report: answers.Report, Unit: agent.Unit, Limited: answers.Limited,
 		diagnosis: d, Ready: d.Ready, OwnSilent: d.OwnSilent, LendsCertificate: d.LendsCertificate,
-		process: lookup.ProcessName(answers.Status.PID, agent.Unit), dataDir: agent.DataDir, dataDirFlag: agent.Flag(),
+		process: local.ProcessName(answers.Status.PID, agent.Unit), dataDir: agent.DataDir, dataDirFlag: agent.Flag(),
 	}
 
 	if state.Phase.IsMember() {

@@ -23,8 +23,6 @@
 package choice
 
 import (
-	"slices"
-
 	"etcdops/discover/member"
 )
 
@@ -41,7 +39,6 @@ func Choose(known Known, facts []Fact) (Choice, *Question) {
 	choice.Attempts = s.attempts
 	choice.Stray = s.stray
 	choice.Forks = s.forks
-	choice.IsPartial = slices.ContainsFunc(s.facts.compared, func(a Answer) bool { return a.IsNotNear })
 	return choice, s.facts.missing
 }
 
@@ -116,7 +113,6 @@ type Choice struct {
 	Forks    []member.Mark    // the forks that the search has passed over
 	Foreign  []member.Foreign // other clusters at the source's URLs; only for Compare and Foreign
 
-	IsPartial bool // without Known.IsQuick, the search might have got more answers
 }
 
 // search is one evaluation of the rules. Step 1 derives the fields below facts. Steps 2 and 3 only read them,

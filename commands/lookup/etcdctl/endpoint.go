@@ -8,6 +8,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
 	"etcdops/discover/health"
 	"etcdops/discover/prose"
 )
@@ -18,18 +19,8 @@ func (cmd *command) connection(ctx context.Context) (Connection, error) {
 	if err != nil {
 		return Connection{}, err
 	}
-	conn := Connection{TLS: answer.TLSForOthers()}
+	conn := Connection{TLS: lookup.TLSOf(answer)}
 
-	if !cmd.line.OnlyReads() {
-		if err := cmd.target.CheckStock(ctx, answer.Evidence.Members); err != nil {
-			return conn, err
-		}
-	}
-	if cmd.line.SavesSnapshot() {
-		if err := cmd.checkBackup(ctx, answer); err != nil {
-			return conn, err
-		}
-	}
 	if cmd.line.PrefersProxy() && !health.Judge(answer.Evidence).Has(health.Split) {
 		if through, found := cmd.throughProxy(ctx, answer, conn); found {
 			return through, nil
@@ -41,18 +32,18 @@ func (cmd *command) connection(ctx context.Context) (Connection, error) {
 
 // members returns the evidence for the choice of an endpoint. Most commands only need one member that serves, so a
 // machine that is off doesn't delay them.
-func (cmd *command) members(ctx context.Context) (*lookup.Members, error) {
+func (cmd *command) members(ctx context.Context) (*ask.Members, error) {
 	if !cmd.line.SavesSnapshot() && !cmd.line.NeedsAllVoters() {
-		answer, err := cmd.target.Members(ctx, lookup.Question{Depth: health.DepthNear, IsQuick: true})
+		answer, err := cmd.target.Members(ctx, ask.Question{Depth: health.DepthNear, IsQuick: true})
 		if err != nil || !mayLackBestEndpoint(ctx, answer) {
 			return answer, err
 		}
 	}
-	return cmd.target.Members(ctx, lookup.Question{Depth: health.DepthStatus})
+	return cmd.target.Members(ctx, ask.Question{Depth: health.DepthStatus})
 }
 
 // mayLackBestEndpoint reports whether health.DepthNear may have given up a member that would be chosen.
-func mayLackBestEndpoint(ctx context.Context, answer *lookup.Members) bool {
+func mayLackBestEndpoint(ctx context.Context, answer *ask.Members) bool {
 	rows := answer.Evidence.Members
 	serving, givenUp := rows.Voters().Serving(), rows.Where(func(m *health.Row) bool { return m.Problem == health.NoConnection })
 	if len(serving) == 0 || len(givenUp) == 0 { // it has waited for all
@@ -64,7 +55,7 @@ func mayLackBestEndpoint(ctx context.Context, answer *lookup.Members) bool {
 
 // endpointOf returns the URL of the preferred member or, for a command that must outlive that member, those of all
 // voters that serve.
-func (cmd *command) endpointOf(ctx context.Context, answer *lookup.Members) (string, error) {
+func (cmd *command) endpointOf(ctx context.Context, answer *ask.Members) (string, error) {
 	here := answer.Here(ctx)
 	members := answer.ByPreference(here)
 	if plain := answer.Evidence.Members.Answering(); len(members) == 0 && len(plain) > 0 {

@@ -9,14 +9,15 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"etcdops/commands/config"
-	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
+	"etcdops/commands/lookup/local"
 	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
 
 // throughProxy returns a connection through this machine's writable proxy for the cluster in answer, if etcdctl can use
 // such a proxy with the same credentials as in direct, and as the same user.
-func (cmd *command) throughProxy(ctx context.Context, answer *lookup.Members, direct Connection) (_ Connection, found bool) {
+func (cmd *command) throughProxy(ctx context.Context, answer *ask.Members, direct Connection) (_ Connection, found bool) {
 	// Behind the proxy, members see the proxy's certificate. etcdctl may only go there if that doesn't change its user:
 	//  1. it logs in with a password, or
 	//  2. it would have used the proxy's certificate anyway, and the proxy passes that user on, or
@@ -26,7 +27,7 @@ func (cmd *command) throughProxy(ctx context.Context, answer *lookup.Members, di
 
 	for _, proxy := range cmd.target.WritableProxies(ctx, answer) {
 		for _, listener := range proxy.ListenClientURLs {
-			conn := Connection{Endpoint: lookup.DialURL(listener, proxy.PID, false)}
+			conn := Connection{Endpoint: local.DialURL(listener, proxy.PID, false)}
 			if strings.HasPrefix(listener, "unix") && conn.Endpoint != listener { // that path only lasts as long as the process
 				continue
 			}

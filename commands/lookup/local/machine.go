@@ -1,14 +1,20 @@
-package lookup
+// Package local finds the agents on this machine, and says why one can't be used. It asks no cluster. Start with
+// [Machine.Search], or with [Machine.AgentIn] for a data directory.
+package local
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 
+	"etcdops/commands/console"
 	"etcdops/commands/control"
 	"etcdops/discover/datadir"
+	"etcdops/discover/prose"
+	"etcdops/promote/etcd"
 )
 
 // serviceDataDir is the data directory of the packaged service.
@@ -47,21 +53,70 @@ const (
 	inContainer                   // its data directory can't be reached from here
 )
 
-// searchResult is the result of Machine.search.
-type searchResult struct {
+// Agents are the agents that a search has found.
+type Agents struct {
+	machine *Machine
 	proxies []foundAgent // a command without --data-dir means one of these
 	others  []foundAgent // these are only listed
 	hidden  bool         // this user can't see all processes, so there may be more
 }
 
+// Proxies returns the agents that a command without --data-dir may mean. A proxy may have been promoted.
+func (r Agents) Proxies() (all []*Agent) {
+	for _, found := range r.proxies {
+		all = append(all, &Agent{found.Registration, "", r.machine})
+	}
+	return all
+}
+
+// Only returns this machine's proxy, or an error with an exit code and a hint if there isn't exactly one to use.
+func (r Agents) Only(ctx context.Context) (*Agent, error) {
+	switch {
+	case len(r.proxies) == 1:
+		return r.Proxies()[0], nil
+	case len(r.proxies) > 1:
+		return nil, severalFailure(r.proxies)
+	case len(r.others) > 0:
+		return nil, skippedFailure(r.others)
+	case r.hidden:
+		return nil, console.Fail(console.ExitNoProxy, errors.New("found no proxy, but can't see all processes"),
+			"if one is running, add its --data-dir, or run this command as root")
+	}
+	return nil, r.machine.NoAgentFailure(ctx)
+}
+
+// IsBlocked reports whether a proxy runs, but can't start yet, or doesn't answer this user.
+func (r Agents) IsBlocked() bool { return r.skips(notStarted) || r.skips(silent) }
+
+// YieldsToMember reports whether a blocked proxy stands for no cluster of its own. That is so for the package on a
+// machine that runs etcd, whose service waits for the member's port.
+func (r Agents) YieldsToMember() bool {
+	m := r.machine
+	hasHadCluster := m.ServiceHas(etcd.MemberDir) || m.ServiceHas(datadir.ProxyDir)
+	isUnused := !r.skips(silent) && !m.ServiceHasFailedMember() && (!hasHadCluster || m.ServiceFoundPortTaken())
+	return isUnused && len(m.MemberFiles()) > 0
+}
+
+// Skipped describes the agents that commands don't use, or returns "" if there are none.
+func (r Agents) Skipped() prose.Text {
+	if len(r.others) == 0 {
+		return ""
+	}
+	note := console.WithHint(skippedFailure(r.others))
+	if r.IsBlocked() && r.machine.ServiceFoundPortTaken() { // it says "if", because the service's settings may have changed since
+		note += "; if a member has its port, get other settings from `etcdops proxy discover`"
+	}
+	return note
+}
+
 // skips reports whether there is an agent that commands don't use for this reason.
-func (r searchResult) skips(reason skipReason) bool {
+func (r Agents) skips(reason skipReason) bool {
 	return slices.ContainsFunc(r.others, func(a foundAgent) bool { return a.skipReason == reason })
 }
 
-// search finds the agents in this network namespace: those that have registered, the service's, and those in
+// Search finds the agents in this network namespace: those that have registered, the service's, and those in
 // the process table. It prefers the registered ones, and then those whose control socket this user may use.
-func (m *Machine) search(ctx context.Context) searchResult {
+func (m *Machine) Search(ctx context.Context) Agents {
 	var all []foundAgent
 	for _, r := range control.Registered(ctx, m.RunDirs) {
 		all = append(all, foundAgent{Registration: r})
@@ -85,7 +140,7 @@ func (m *Machine) search(ctx context.Context) searchResult {
 		}
 	}
 
-	found := searchResult{hidden: table.isHidden}
+	found := Agents{machine: m, hidden: table.isHidden}
 	isRegistered := func(r foundAgent) bool { return slices.Contains(all[:registered], r) }
 	isControllable := func(r foundAgent) bool { return r.skipReason == notSkipped && !r.Forbidden }
 	isAskable := func(r foundAgent) bool { return r.skipReason == notSkipped }
@@ -102,18 +157,18 @@ func (m *Machine) search(ctx context.Context) searchResult {
 	return found
 }
 
-// hasService reports whether the packaged service has run on this machine.
-func (m *Machine) hasService() bool {
+// HasService reports whether the packaged service has run on this machine.
+func (m *Machine) HasService() bool {
 	return m.ServiceDataDir != "" && datadir.Exists(m.ServiceDataDir) && datadir.Exists("/run/systemd/system")
 }
 
-// serviceHas reports whether this user sees an entry in the data directory of the packaged service.
-func (m *Machine) serviceHas(name string) bool {
+// ServiceHas reports whether this user sees an entry in the data directory of the packaged service.
+func (m *Machine) ServiceHas(name string) bool {
 	return m.ServiceDataDir != "" && datadir.Exists(filepath.Join(m.ServiceDataDir, name))
 }
 
-// serviceHasFailedMember reports whether the packaged service has ended because its etcd has failed.
-func (m *Machine) serviceHasFailedMember() bool {
+// ServiceHasFailedMember reports whether the packaged service has ended because its etcd has failed.
+func (m *Machine) ServiceHasFailedMember() bool {
 	return m.ServiceDataDir != "" && datadir.Exists(control.FailedMemberPath(m.ServiceDataDir))
 }
 

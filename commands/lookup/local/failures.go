@@ -1,4 +1,4 @@
-package lookup
+package local
 
 import (
 	"cmp"
@@ -12,7 +12,6 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/lookup/choose"
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
 	"etcdops/promote"
@@ -25,8 +24,7 @@ const StartAgain = "restart the proxy with the same flags as before"
 
 var (
 	// ErrNoProxy is wrapped by the errors of commands that have found no agent.
-	ErrNoProxy       = choose.ErrNoProxy
-	errSilent        = errors.New("nothing answers") // see Target.withAlternative
+	ErrNoProxy       = errors.New("no proxy is running")
 	errStartedByHand = errors.New("its member was added with --stage env, so etcdops doesn't run it")
 )
 
@@ -36,10 +34,10 @@ const (
 	serviceHint            = serviceLog + "; start it with: `systemctl start etcdops`"
 )
 
-// noAgentFailure ends a command that has found no sign of an agent.
-func (m *Machine) noAgentFailure(ctx context.Context) error {
+// NoAgentFailure ends a command that has found no sign of an agent.
+func (m *Machine) NoAgentFailure(ctx context.Context) error {
 	hint := prose.Text("start one with: `etcdops proxy start` (if one has run here before, with the same flags); if it is a service, see: `systemctl status etcdops`")
-	if m.hasService() {
+	if m.HasService() {
 		hint = serviceHint
 	}
 	return console.Fail(console.ExitNoProxy, fmt.Errorf("%w on this machine", ErrNoProxy), m.startHint(ctx, hint))
@@ -53,7 +51,7 @@ func severalFailure(agents []foundAgent) error {
 		if !slices.Contains([]string{"", "on", "unknown"}, r.Mode) {
 			mode = ", " + r.Mode
 		}
-		all = append(all, fmt.Sprintf("%s at %s (%s%s)", r.DataDir, address(r.Registration), ProcessName(r.PID, r.Unit), mode))
+		all = append(all, fmt.Sprintf("%s at %s (%s%s)", r.DataDir, Address(r.Registration), ProcessName(r.PID, r.Unit), mode))
 	}
 	return console.UsageError("add --data-dir DIR", "%d proxies or members are running here: %s", len(all), strings.Join(all, ", "))
 }
@@ -96,8 +94,6 @@ func skippedFailure(others []foundAgent) error {
 	code, err := console.ExitNoProxy, errors.New(strings.Join(texts, "; "))
 	if slices.ContainsFunc(others, func(r foundAgent) bool { return r.skipReason == silent }) {
 		code = console.ExitFailed // a script must not restart it
-	} else if others[0].skipReason == notStarted {
-		err = prose.AlsoWrap(err, errSilent)
 	}
 	return console.Fail(code, err, hints[0])
 }
@@ -115,7 +111,7 @@ func (a *Agent) Failure(ctx context.Context, err error) error {
 	case errors.As(err, new(*control.OldAgentError)):
 		return a.tooOldFailure(ctx, err)
 	case control.IsNotRunning(err) && a.NamedDir != "":
-		return a.noProxyFailure(ctx, "")
+		return a.NoProxyFailure(ctx, "")
 	case control.IsNotRunning(err), errors.Is(err, control.ErrExiting): // the agent was there a moment ago
 		return console.Fail(console.ExitFailed, control.ErrExiting, "if it is being restarted, run this command again")
 	}
@@ -133,15 +129,15 @@ func (a *Agent) tooOldFailure(ctx context.Context, err error) error {
 		condition, console.Quote("etcdops", "members", "--may-stop", name, "--endpoints", url), console.Quote(cmp.Or(a.Unit, "UNIT"))))
 }
 
-// noProxyFailure ends a command that has found no agent in the named data directory. hint is used unless there is a
+// NoProxyFailure ends a command that has found no agent in the named data directory. hint is used unless there is a
 // more exact one; it may be empty.
-func (a *Agent) noProxyFailure(ctx context.Context, hint prose.Text) error {
+func (a *Agent) NoProxyFailure(ctx context.Context, hint prose.Text) error {
 	absolute, _ := filepath.Abs(a.NamedDir)
-	for _, r := range a.finder.search(ctx).others {
+	for _, r := range a.machine.Search(ctx).others {
 		if r.skipReason != notStarted {
 			continue
 		}
-		if r.DataDir == absolute || (r.DataDir == "" && r.Unit == "etcdops.service" && absolute == a.finder.ServiceDataDir) {
+		if r.DataDir == absolute || (r.DataDir == "" && r.Unit == "etcdops.service" && absolute == a.machine.ServiceDataDir) {
 			return skippedFailure([]foundAgent{r})
 		}
 	}
@@ -158,10 +154,10 @@ func (a *Agent) noProxyFailure(ctx context.Context, hint prose.Text) error {
 		err, hint = fmt.Errorf("%w: %w", err, &prose.Error{Text: failed.Reason}), failed.Hint+"; then start its service again"
 	} else if errors.Is(err, errStartedByHand) {
 		hint = "see the members with: `etcdops proxy members --endpoints URL`"
-	} else if absolute == a.finder.ServiceDataDir && a.finder.hasService() {
+	} else if absolute == a.machine.ServiceDataDir && a.machine.HasService() {
 		hint = serviceHint
 		if errors.Is(err, ErrNoProxy) { // otherwise, the service has a member, which must be started
-			hint = a.finder.startHint(ctx, hint)
+			hint = a.machine.startHint(ctx, hint)
 		}
 	} else if errors.Is(err, ErrNoProxy) {
 		hint = cmp.Or(hint, "add the --data-dir of a running proxy, or "+StartAgain)

@@ -1,12 +1,14 @@
 package lookup
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,10 +19,12 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
-	"etcdops/commands/lookup/choose"
-	"etcdops/discover/datadir"
+	"etcdops/commands/lookup/local"
+	"etcdops/discover"
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/proxy/admin"
+	"etcdops/scripts/testkit/wait"
 )
 
 // precedence is the order in docs/reference/lookup.md. See machineWith for the words that describe a machine.
@@ -40,15 +44,17 @@ var precedence = []struct{ line, machine, want string }{
 	{"members --data-dir stopped", "p", "cluster file stopped"},
 	{"ETCD_INITIAL_CLUSTER=http://a:1 members --data-dir p", "p", "proxy p"},
 	{"ETCD_ENDPOINTS=a:1 members --data-dir p --config-file quiet.yaml", "p", "proxy p"},
-	{"ETCDCTL_CACERT=ca members --endpoints a:1", "p", "flags, flags with etcdctl's files"},
+	{"ETCDCTL_CACERT=ca members --endpoints a:1", "p", "flags with ca"},
+	{"ETCDCTL_CACERT=ca members --endpoints http://a:1", "p", "flags"},
+	{"ETCDCTL_CACERT=ca members --endpoints a:1 --trusted-ca-file own", "p", "flags with own"},
 
-	// A config file that may be a proxy's or a member's.
-	{"members --config-file both.yaml", "", "config file, both.yaml?"},
-	{"members --config-file both.yaml --data-dir p", "p", "config file"},
+	// A config file that may be a proxy's or a member's. Only a member has its own name in its initial-cluster.
+	{"members --config-file both.yaml", "", "config file"},
+	{"members --config-file listed.yaml", "", "listed.yaml"},
+	{"members --config-file listed.yaml --data-dir p", "p", "config file"},
 	{"ETCD_ENDPOINTS=a:1 members --config-file alone.yaml", "p", "alone.yaml"},
 	{"members --config-file typo.yaml", "", "typo.yaml"},
-	{"discover --config-file typo.yaml", "", "typo.yaml?"},
-	{"discover --config-file typo.yaml", "p", "exit 2"},
+	{"discover --config-file typo.yaml", "", "exit 2"},
 	{"discover --config-file member.env", "", "member.env"},
 
 	// The demo, and variables.
@@ -81,20 +87,25 @@ var precedence = []struct{ line, machine, want string }{
 	{"members", "data-in-unit comments debian-data", "etcd.conf"},
 	{"members", "data-in-unit debian-member debian-data apiserver", "etcd"},
 
-	// Guesses.
-	{"members", "", "default peer URLs, default client URL"},
-	{"members", "comments", "etcd?, default peer URLs, default client URL"},
-	{"members", "kubeadm comments debian-data", "etcd.yaml, etcd, default peer URLs, default client URL"},
-	{"members", "debian-member", "etcd, default peer URLs, default client URL"},
-	{"members", "other-ports comments", "etcd.conf, etcd?, default peer URLs, default client URL"},
-	{"members", "kubeadm local-apiserver", "etcd.yaml, kube-apiserver.yaml, default peer URLs"},
-	{"members", "unreadable", "etcd.env, default peer URLs"},
-	{"ETCDCTL_CACERT=ca members", "unreadable", "etcd.env, default peer URLs, default client URL"},
+	// Guesses. Only plain "members" tries the default URLs after a file.
+	{"members", "", "default URLs"},
+	{"members", "comments", "default URLs"},
+	{"members", "comments debian-data", "etcd"},
+	{"members", "kubeadm comments debian-data", "etcd.yaml, or else default URLs"},
+	{"check", "kubeadm comments debian-data", "etcd.yaml"},
+	{"defrag", "kubeadm comments debian-data", "etcd.yaml"},
+	{"check", "kubeadm debian-logging debian-data", "etcd.yaml"},
+	{"check", "debian-logging debian-data", "etcd"},
+	{"members", "debian-member", "etcd, or else default URLs"},
+	{"check", "other-ports comments", "etcd.conf"},
+	{"check", "kubeadm local-apiserver", "etcd.yaml"},
+	{"check", "local-apiserver", "kube-apiserver.yaml"},
+	{"check", "unreadable", "default URLs"},
 
 	// A service that can't start.
 	{"members", "blocked", "exit 8"},
 	{"members", "blocked apiserver", "exit 8"},
-	{"members", "blocked comments debian-data", "etcd, default peer URLs, default client URL"},
+	{"members", "blocked comments debian-data", "etcd"},
 	{"members", "blocked data-in-unit", "etcd.conf"},
 	{"members", "blocked kubeadm kubeadm-data", "etcd.yaml"},
 	{"members", "blocked promoted kubeadm kubeadm-data", "exit 8"},
@@ -104,7 +115,7 @@ var precedence = []struct{ line, machine, want string }{
 	{"discover", "p", "proxy p"},
 	{"discover --strict-sources", "p", "all settings"},
 	{"discover --data-dir p", "p", "proxy p"},
-	{"discover", "failed kubeadm", "default peer URLs"},
+	{"discover", "failed", "default URLs"},
 
 	// Commands that need a proxy.
 	{"ETCD_ENDPOINTS=a:1 status", "p", "proxy p"},
@@ -113,9 +124,9 @@ var precedence = []struct{ line, machine, want string }{
 	{"status", "promoted", "cluster file service"},
 	{"status", "kubeadm kubeadm-data", "exit 8"},
 	{"status", "blocked kubeadm kubeadm-data", "exit 8"},
-	{"ETCD_ENDPOINTS=a:1 smoke-test", "p", "variables"},
-	{"ETCD_ENDPOINTS=a:1 smoke-test --data-dir p", "p", "proxy p"},
-	{"ETCD_CONFIG_FILE=proxy.yaml smoke-test", "p", "proxy p"},
+	{"ETCD_ENDPOINTS=a:1 smoke-test", "p", "http://a:1"},
+	{"ETCD_ENDPOINTS=a:1 smoke-test --data-dir p", "p", "http://p:1"},
+	{"ETCD_CONFIG_FILE=proxy.yaml smoke-test", "p", "http://p:1"},
 }
 
 func TestPrecedence(t *testing.T) {
@@ -140,70 +151,51 @@ func TestPrecedence(t *testing.T) {
 	}
 }
 
-// chosen describes the ways of a command. A question mark follows one that needs its member to be listed.
+// chosen describes the target of a command. "check" stands for "members --check".
 func chosen(t *testing.T, f Finder, c *cli.Context, command string) string {
 	t.Helper()
-	k, err := factsOf(t, f, c, command)
-	var ways []choose.Way
-	if err == nil {
-		ways, err = choose.Ways(k.Facts)
-		err = f.refusal(t.Context(), k, err)
+	var target *Target
+	var err error
+	switch command {
+	case "status":
+		target, err = f.ForStatus(t.Context(), c)
+	case "smoke-test":
+		client, err := f.ForClient(t.Context(), c, remote.Credentials{})
+		must(t, err)
+		return client.URLs[0]
+	default:
+		purposes := map[string]Purpose{"members": Show, "check": Check, "defrag": Maintain, "discover": Discover}
+		target, err = f.ForCluster(t.Context(), purposes[command], config.NewGiven(c, f.Getenv), remote.Credentials{})
 	}
 	if failure, ok := errors.AsType[*console.Failure](err); ok {
 		return fmt.Sprint("exit ", failure.Code)
 	}
 	must(t, err)
 
-	var all []string
-	for _, way := range ways {
-		all = append(all, describeWay(t, f, k, way))
+	text := describeTarget(t, target)
+	if target.cluster != nil && target.conf.MemberFiles().CA != "" {
+		text += " with " + filepath.Base(target.conf.MemberFiles().CA)
 	}
-	return strings.Join(all, ", ")
-}
-
-func factsOf(t *testing.T, f Finder, c *cli.Context, command string) (k *facts, err error) {
-	if command == "status" {
-		dir, _ := f.NamedDir(c)
-		k = inDir(dir)
-	} else {
-		commands := map[string]choose.Command{"members": choose.Members, "defrag": choose.Defrag, "discover": choose.Discover, "smoke-test": choose.SmokeTest}
-		if k, err = f.readSettings(t.Context(), commands[command], config.NewGiven(c, f.Getenv)); err != nil {
-			return nil, err
-		}
-	}
-
-	f.addMachine(t.Context(), k)
-	if datadir.Exists("blocked") {
-		k.agents.others, k.IsProxyBlocked = []foundAgent{{control.Named("service"), notStarted}}, true
-	}
-	return k, nil
-}
-
-func describeWay(t *testing.T, f Finder, k *facts, way choose.Way) (text string) {
-	switch a := f.agentAt(k, way.Place); {
-	case a != nil && a.Client().IsListening(t.Context()):
-		text = "proxy " + filepath.Base(a.DataDir)
-	case a != nil:
-		text = "cluster file " + a.NamedDir
-	case way.Place == choose.Sources:
-		text = []string{choose.AllLevels: "all settings", choose.OnlyFlags: "flags", choose.OnlyVariables: "variables", choose.OnlyConfig: "config file"}[way.Level]
-	case way.Place == choose.EtcdConfig:
-		text = k.file.Path
-	case way.Place == choose.PlatformFile:
-		text = filepath.Base(way.File.Path)
-	default:
-		text = map[choose.Place]string{
-			choose.EtcdctlVariables: "etcdctl's variables", choose.DefaultPeerURLs: "default peer URLs", choose.DefaultClientURL: "default client URL",
-		}[way.Place]
-	}
-
-	if way.WithEtcdctlFiles {
-		text += " with etcdctl's files"
-	}
-	if way.NeedsMember {
-		text += "?"
+	if target.defaults != nil {
+		text += ", or else default URLs"
 	}
 	return text
+}
+
+func describeTarget(t *testing.T, target *Target) string {
+	switch a := target.agent; {
+	case a != nil && a.Client().IsListening(t.Context()):
+		return "proxy " + filepath.Base(a.DataDir)
+	case a != nil:
+		return "cluster file " + a.NamedDir
+	case target.cluster.File != nil:
+		return filepath.Base(target.cluster.File.Path)
+	case target.cluster.IsDefault:
+		return "default URLs"
+	case target.isEtcdctls:
+		return "etcdctl's variables"
+	}
+	return map[discover.SetBy]string{anyWay: "all settings", discover.SetByFlag: "flags", discover.SetByVariable: "variables", discover.SetByFile: "config file"}[target.setBy]
 }
 
 const memberVariables = "ETCD_NAME=m1\nETCD_INITIAL_CLUSTER=m1=http://127.0.0.11:2380,m2=http://127.0.0.12:2380\n"
@@ -217,24 +209,26 @@ var testFiles = []struct{ word, path, text string }{
 	{"kubeadm", "etc/kubernetes/manifests/etcd.yaml", "kind: Pod\nspec: {containers: [{command: [etcd, --data-dir=$ROOT/kubeadm, '--initial-advertise-peer-urls=http://127.0.0.11:2380']}]}"},
 	{"", "alone.yaml", "advertise-client-urls: http://127.0.0.11:2379"},
 	{"", "both.yaml", "advertise-client-urls: http://127.0.0.11:2379\ninitial-cluster: http://a:1"},
+	{"", "listed.yaml", "advertise-client-urls: http://127.0.0.11:2379\nname: m1\ninitial-cluster: m1=http://a:1"},
 	{"", "typo.yaml", "advertise-client-urls: http://127.0.0.11:2379\ndata-dir: p\ncacrt: ca"},
 	{"apiserver", "etc/kubernetes/manifests/kube-apiserver.yaml", "kind: Pod\nspec: {containers: [{command: [kube-apiserver, '--etcd-servers=http://127.0.0.11:2379']}]}"},
 	{"comments", "etc/default/etcd", "# ETCD_NAME=m1"},
 	{"other-ports", "etc/etcd/etcd.conf", memberVariables + "ETCD_LISTEN_CLIENT_URLS=http://127.0.0.11:2379\nETCD_DATA_DIR=other"},
 	{"local-apiserver", "etc/kubernetes/manifests/kube-apiserver.yaml", "kind: Pod\nspec: {containers: [{command: [kube-apiserver, '--etcd-servers=http://127.0.0.1:2379']}]}"},
 	{"data-in-unit", "etc/etcd/etcd.conf", memberVariables},
+	{"debian-logging", "etc/default/etcd", "ETCD_LOG_LEVEL=warn"},
 	{"debian-member", "etc/default/etcd", memberVariables},
 	{"kubeadm-data", "kubeadm/member/wal/0.wal", ""},
 	{"debian-data", "var/lib/etcd/default/member/wal/0.wal", ""},
 	{"other-data", "var/lib/etcd/other/member/wal/0.wal", ""},
 	{"unreadable", "etc/etcd.env", "ETCD_CONFIG_FILE=missing"},
-	{"blocked", "blocked", ""},
 	{"promoted", "service/member/wal/0.wal", ""},
 	{"failed", control.FailedMemberPath("service"), "{}"},
 }
 
-// machineWith changes to a new directory with testFiles. The words p and q stand for proxies in these data directories.
-func machineWith(t *testing.T, description string) Machine {
+// machineWith changes to a new directory with testFiles. The words p and q stand for proxies in these data directories,
+// and "blocked" for one that can't start.
+func machineWith(t *testing.T, description string) local.Machine {
 	t.Helper()
 	root, words := t.TempDir(), strings.Fields(description)
 	must(t, os.Chmod(root, 0o700))
@@ -250,7 +244,28 @@ func machineWith(t *testing.T, description string) Machine {
 			startAgent(t, dir)
 		}
 	}
-	return Machine{RunDirs: []string{"run"}, ServiceDataDir: "service", Root: root}
+	machine := local.Machine{RunDirs: []string{"run"}, ServiceDataDir: "service", Root: root}
+	if slices.Contains(words, "blocked") {
+		machine.ProcDir = startBlocked(t)
+	}
+	return machine
+}
+
+// startBlocked returns a process table with only a process that looks like a proxy which hasn't started.
+func startBlocked(t *testing.T) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sh")
+	cmd.Args = []string{"etcdops", "-c", "read line", "proxy", "start"}
+	_, err := cmd.StdinPipe()
+	must(t, errors.Join(err, cmd.Start()))
+	t.Cleanup(func() { _ = cmd.Wait() })
+	pid := fmt.Sprint(cmd.Process.Pid)
+	wait.Until(t, "the process has its arguments", func() bool {
+		line, _ := os.ReadFile("/proc/" + pid + "/cmdline")
+		return strings.HasSuffix(string(line), "start\x00")
+	})
+	must(t, errors.Join(os.Mkdir("proc", 0o700), os.Symlink("/proc/"+pid, "proc/"+pid), os.Symlink("/proc/self", "proc/1")))
+	return "proc"
 }
 
 func startAgent(t *testing.T, dir string) {
@@ -259,8 +274,10 @@ func startAgent(t *testing.T, dir string) {
 	listener, err := control.Listen(t.Context(), dir, slog.New(slog.DiscardHandler))
 	must(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
-	go func() { _ = http.Serve(listener, http.NotFoundHandler()) }()
-	unregister, err := control.Register("run", admin.Status{DataDir: dir}, func() member.ClusterID { return 0 })
+	status, mux := admin.Status{DataDir: dir, ListenClientURLs: []string{"http://" + dir + ":1"}}, http.NewServeMux()
+	control.ReportRoute.Handle(mux, func(context.Context, struct{}) (admin.Report, error) { return admin.Report{Status: status}, nil })
+	go func() { _ = http.Serve(listener, mux) }()
+	unregister, err := control.Register("run", status, func() member.ClusterID { return 0 })
 	must(t, err)
 	t.Cleanup(unregister)
 }

@@ -1,4 +1,4 @@
-package lookup
+package ask
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/lookup/local"
 	"etcdops/commands/maintenance"
 	"etcdops/discover"
 	"etcdops/discover/access"
@@ -25,31 +26,32 @@ import (
 	"etcdops/proxy/admin"
 )
 
-// guest is the asker for the agent of another user. It asks at the agent's client URLs, like any client.
+// guest is the Asker for the agent of another user. It asks at the agent's client URLs, like any client.
 type guest struct {
-	agent *Agent
+	Command
+	agent *local.Agent
 	conf  *config.Config
 }
 
 // newGuest replaces all sources in conf with the agent's client URLs, or only with one that needs no TLS.
-func newGuest(ctx context.Context, a *Agent, conf *config.Config) *guest {
+func newGuest(ctx context.Context, c Command, a *local.Agent, conf *config.Config) *guest {
 	urls := a.ListenClientURLs
 	if i := slices.IndexFunc(urls, func(u string) bool { return strings.HasPrefix(u, "http://") }); i >= 0 {
 		urls = urls[i : i+1]
 	}
-	askOnly(conf, urls)
+	Only(conf, urls)
 	if a.ReadAnnouncement(ctx) && conf.Sources.ClusterID == 0 { // another etcd may have taken the port of its member
 		conf.Sources.ClusterID, conf.Sources.PinnedBy = a.ClusterID, "the running proxy"
 	}
-	return &guest{a, conf}
+	return &guest{c, a, conf}
 }
 
 // unseen returns the note about what only root and the agent's user see.
 func unseen(rest string) string { return "only the client URL was asked; run this as root for " + rest }
 
 func (g *guest) Members(ctx context.Context, q Question) (*Members, error) {
-	defer g.agent.finder.Await(q.activity())()
-	r, inspector, err := g.resolve(ctx, q.login)
+	defer g.Await(q.activity())()
+	r, inspector, err := g.resolve(ctx, q.Login)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +61,7 @@ func (g *guest) Members(ctx context.Context, q Question) (*Members, error) {
 		HasProxy: true, NamedDir: g.agent.NamedDir, Note: prose.Of(unseen("the proxy's own view")),
 		Caller: maintenance.Direct{Access: inspector.Access, List: r.List()},
 	}
-	g.agent.finder.addLocal(ctx, answer, g.agent.finder.memberFiles())
+	g.addLocal(ctx, answer, g.MemberFiles())
 	return answer, nil
 }
 
@@ -69,7 +71,7 @@ func (g *guest) Measure(ctx context.Context, login remote.Credentials, d time.Du
 		return nil, err
 	}
 	if r.List().IsHidden {
-		return nil, console.Fail(console.ExitFailed, errors.New("the member list needs a login"), "add --user NAME, or "+AsRoot)
+		return nil, console.Fail(console.ExitFailed, errors.New("the member list needs a login"), "add --user NAME, or "+local.AsRoot)
 	}
 	list := r.List()
 	list.Fallbacks = nil // they are the proxy's own URLs
@@ -77,7 +79,7 @@ func (g *guest) Measure(ctx context.Context, login remote.Credentials, d time.Du
 	m.Measurement, err = measure.Run(ctx, inspector, list, d)
 	for n := range m.Members {
 		if row := &m.Members[n]; row.NeedsCertificate {
-			row.Reason, m.Hint = "it can't be asked without certificates", AsRoot
+			row.Reason, m.Hint = "it can't be asked without certificates", local.AsRoot
 		}
 	}
 	return m, err
@@ -85,7 +87,7 @@ func (g *guest) Measure(ctx context.Context, login remote.Credentials, d time.Du
 
 // Discover doesn't check the members' client URLs: without the proxy's certificates, that would prove nothing.
 func (g *guest) Discover(ctx context.Context) (*Discovery, error) {
-	sources, err := loadSources(ctx, g.conf, remote.Credentials{})
+	sources, err := LoadSources(ctx, g.conf, remote.Credentials{})
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +130,7 @@ func (g *guest) openURLs() []string {
 }
 
 func (g *guest) resolve(ctx context.Context, login remote.Credentials) (*discover.Resolution, *collect.Inspector, error) {
-	sources, err := loadSources(ctx, g.conf, login)
+	sources, err := LoadSources(ctx, g.conf, login)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -140,25 +142,25 @@ func (g *guest) resolve(ctx context.Context, login remote.Credentials) (*discove
 		return nil, nil, g.failure(ctx, r, err)
 	}
 	inspector := sources.Inspector()
-	inspector.MetricsURLs = metricsURLs(g.agent.finder.memberFiles())
+	inspector.MetricsURLs = metricsURLs(g.MemberFiles())
 	return r, inspector, nil
 }
 
 // failure replaces the error of a search, which could only ask the agent.
 func (g *guest) failure(ctx context.Context, r *discover.Resolution, err error) error {
 	if errors.Is(r.Explained(), discover.ErrCannotForward) {
-		return console.Fail(console.ExitNoCluster, fmt.Errorf("%s is running, but %w", g.agent.Describe(ctx), discover.ErrCannotForward), AsRoot)
+		return console.Fail(console.ExitNoCluster, fmt.Errorf("%s is running, but %w", g.agent.Describe(ctx), discover.ErrCannotForward), local.AsRoot)
 	}
 	if urls := g.conf.Sources.Endpoints; access.IsRefusal(r.Explained()) {
 		return console.Fail(console.ExitNoCluster, fmt.Errorf("%s refuses its clients: %s", g.agent.Describe(ctx), access.Problem(urls...)), access.Hint(urls...))
 	}
 	if wrong, ok := errors.AsType[*member.WrongClusterError](err); ok {
-		return console.Fail(console.ExitNoCluster, fmt.Errorf("at %s, %w", address(g.agent.Registration), wrong), "to see why, "+AsRoot)
+		return console.Fail(console.ExitNoCluster, fmt.Errorf("at %s, %w", local.Address(g.agent.Registration), wrong), "to see why, "+local.AsRoot)
 	}
 	cause := err.Error()
 	if causes, ok := errors.AsType[discover.NoMemberError](err); ok {
 		cause = prose.Text(causes).String()
 	}
 	return console.Fail(console.ExitNoCluster, fmt.Errorf("%s is running, but doesn't answer this user: %s", g.agent.Describe(ctx), cause),
-		AsRoot+"; for an https URL, other users can set ETCD_CACERT, ETCD_CERT and ETCD_KEY")
+		local.AsRoot+"; for an https URL, other users can set ETCD_CACERT, ETCD_CERT and ETCD_KEY")
 }

@@ -1,88 +1,44 @@
-package lookup
+package ask
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"slices"
-	"strings"
-	"syscall"
 	"time"
 
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/lookup/local"
 	"etcdops/discover/health"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
 
-// Agent is an agent on this machine that a command has chosen.
-type Agent struct {
-	*control.Registration
-	NamedDir string // its data directory, as the operator has named it; "" if a search has found the agent
-	finder   Finder
-}
-
-// Describe names the agent for a screen: "the proxy at localhost:2379 (etcdops.service)".
-func (a *Agent) Describe(ctx context.Context) string {
-	if a.ListenClientURLs == nil {
-		a.Ask(ctx)
-	}
-	text := "the proxy"
-	if a.IsMember {
-		text = a.Mode
-	}
-	text += " at " + address(a.Registration)
-	if a.Unit != "" {
-		text += " (" + a.Unit + ")"
-	}
-	return text
-}
-
-// Flag returns what selects the agent in a command of a hint. It is "", or begins with a space.
-func (a *Agent) Flag() string {
-	if a.NamedDir == "" {
-		return ""
-	}
-	return " " + console.Quote("--data-dir", a.NamedDir)
-}
-
-// ProcessName returns the unit of a process, or else its ID.
-func ProcessName(pid int, unit string) string { return cmp.Or(unit, fmt.Sprint("process ", pid)) }
-
-// address returns the first client URL of a proxy, as short as possible.
-func address(r *control.Registration) string {
-	if len(r.ListenClientURLs) == 0 {
-		return "an unknown address"
-	}
-	return strings.TrimPrefix(r.ListenClientURLs[0], "http://")
-}
-
-// socket is the asker for an agent whose control socket this user may use. The agent asks the members, because
+// socket is the Asker for an agent whose control socket this user may use. The agent asks the members, because
 // only it has the TLS files.
 type socket struct {
-	agent *Agent
+	Command
+	agent *local.Agent
 	conf  *config.Config // the command's own settings, for a search that the agent can't make
 }
 
 func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
-	defer s.agent.finder.Await(q.activity())()
-	a, files := s.agent, s.agent.finder.memberFiles()
-	answer, err := a.Client().Members(ctx, control.MembersRequest{Credentials: q.login, Depth: q.Depth, MetricsURLs: metricsURLs(files), IsQuick: q.IsQuick})
+	defer s.Await(q.activity())()
+	a, files := s.agent, s.MemberFiles()
+	answer, err := a.Client().Members(ctx, control.MembersRequest{Credentials: q.Login, Depth: q.Depth, MetricsURLs: metricsURLs(files), IsQuick: q.IsQuick})
 	// The service of a failed member may be restarted again and again, before it has found the cluster.
 	isGone := control.IsNotRunning(err) || errors.Is(err, control.ErrExiting)
 	if isGone || (err == nil && answer.ClusterID == 0 && answer.OwnFailure != nil) {
-		if members, err := a.askMembersDirectly(ctx, q); members != nil || err != nil {
+		if members, err := s.askMembersDirectly(ctx, a, q); members != nil || err != nil {
 			return members, err
 		}
 	}
 
 	switch {
 	case errors.Is(err, os.ErrPermission):
-		return nil, console.Fail(console.ExitFailed, err, AsRoot+", or add --endpoints URL")
+		return nil, console.Fail(console.ExitFailed, err, local.AsRoot+", or add --endpoints URL")
 	case err != nil:
 		return nil, a.Failure(ctx, err)
 	case answer.ClusterID == 0 && answer.OwnFailure != nil:
@@ -94,17 +50,13 @@ func (s *socket) Members(ctx context.Context, q Question) (*Members, error) {
 		} else if answer.WrongCluster != nil {
 			cause, hint = prose.OfError(answer.WrongCluster), answer.WrongCluster.Hint(a.Flag())
 		}
-		err := noClusterYet(&prose.Error{Text: prose.F("%s has found no cluster yet: %s", answer.Via, cause)}, hint)
-		return nil, a.finder.withBlocker(ctx, err, files)
+		err := console.Fail(console.ExitNoCluster, &prose.Error{Text: prose.F("%s has found no cluster yet: %s", answer.Via, cause)}, hint)
+		return nil, s.withBlocker(ctx, err, files)
 	}
 
-	members := &Members{Members: *answer, Through: a.Describe(ctx), HasProxy: true, NamedDir: a.NamedDir, Caller: a.Client(), guard: a.guard()}
-	a.finder.addLocal(ctx, members, files)
+	members := &Members{Members: *answer, Through: a.Describe(ctx), HasProxy: true, NamedDir: a.NamedDir, Caller: a.Client(), Guard: a.Guard()}
+	s.addLocal(ctx, members, files)
 	return members, nil
-}
-
-func noClusterYet(err error, hint prose.Text) error {
-	return console.Fail(console.ExitNoCluster, prose.AlsoWrap(err, errSilent), hint)
 }
 
 func (s *socket) seeDiscover() prose.Text {
@@ -112,7 +64,7 @@ func (s *socket) seeDiscover() prose.Text {
 }
 
 func (s *socket) Measure(ctx context.Context, login remote.Credentials, d time.Duration) (*Measurement, error) {
-	m, err := s.agent.Client().Measure(ctx, login, d, metricsURLs(s.agent.finder.memberFiles())...)
+	m, err := s.agent.Client().Measure(ctx, login, d, metricsURLs(s.MemberFiles())...)
 	switch {
 	case errors.As(err, new(*control.RefusedError)) && !errors.Is(err, control.ErrExiting):
 		hint := prose.Text("see the members' state: run this command without --measure")
@@ -123,7 +75,7 @@ func (s *socket) Measure(ctx context.Context, login remote.Credentials, d time.D
 	case err != nil:
 		return nil, s.agent.Failure(ctx, err)
 	case len(m.Members) == 0:
-		return nil, noClusterYet(errors.New("the proxy has found no cluster yet"), s.seeDiscover())
+		return nil, console.Fail(console.ExitNoCluster, errors.New("the proxy has found no cluster yet"), s.seeDiscover())
 	}
 	return &Measurement{Measurement: *m}, nil
 }
@@ -139,11 +91,11 @@ func (s *socket) Discover(ctx context.Context) (*Discovery, error) {
 		return nil, a.Failure(ctx, err)
 	default: // the agent in the named directory has just stopped, so search as it would at its next start
 	}
-	return (&cluster{finder: a.finder, conf: s.conf}).Discover(ctx)
+	return (&Cluster{Command: s.Command, Conf: s.conf}).Discover(ctx)
 }
 
 func (s *socket) Status(ctx context.Context, depth health.Depth) (*Status, error) {
-	defer s.agent.finder.Await("waiting for the answers of the proxy and the members")()
+	defer s.Await("waiting for the answers of the proxy and the members")()
 	status := &Status{Agent: s.agent}
 	if err := s.addReport(ctx, status, depth); err != nil {
 		return nil, s.agent.Failure(ctx, err)
@@ -186,26 +138,4 @@ func (s *socket) whoAnswersInstead(ctx context.Context) *Members {
 		return nil
 	}
 	return &Members{Members: *answer, HasProxy: true, NamedDir: s.agent.NamedDir}
-}
-
-// isEtcdctlEndpoint reports whether ETCDCTL_ENDPOINTS is one of the agent's client URLs.
-func (a *Agent) isEtcdctlEndpoint(ctx context.Context) bool {
-	asked := *a.Registration // Ask also sets Forbidden, which would change the choice of the target
-	if asked.ListenClientURLs == nil {
-		asked.Ask(ctx)
-	}
-	return slices.Contains(asked.ListenClientURLs, a.finder.Getenv("ETCDCTL_ENDPOINTS"))
-}
-
-// guard returns the protection for the TLS files that an agent names.
-func (a *Agent) guard() *config.Guard {
-	// UID is also 0 if the agent wasn't found in the process table. Its socket then shows its user.
-	uid := uint32(a.UID)
-	if info, err := os.Lstat(a.Control); err == nil && uid == 0 {
-		uid = info.Sys().(*syscall.Stat_t).Uid
-	}
-	if uid == 0 || int(uid) == os.Geteuid() { // we trust root, and ourselves
-		return nil
-	}
-	return &config.Guard{Author: uid}
 }

@@ -1,4 +1,4 @@
-package lookup
+package local
 
 import "testing"
 

@@ -1,4 +1,4 @@
-package lookup
+package ask
 
 import (
 	"context"
@@ -10,22 +10,24 @@ import (
 	"etcdops/commands/config"
 	"etcdops/commands/console"
 	"etcdops/commands/control"
+	"etcdops/commands/lookup/local"
 	"etcdops/discover/datadir"
 	"etcdops/discover/health"
 	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 )
 
-// clusterFile is the asker for a named data directory in which no agent is running. It asks the members in the
+// clusterFile is the Asker for a named data directory in which no agent is running. It asks the members in the
 // directory's cluster file, or those of a failed member.
 type clusterFile struct {
-	agent  *Agent
+	Command
+	agent  *local.Agent
 	conf   *config.Config
-	opened *cluster // nil before the first question
+	opened *Cluster // nil before the first question
 }
 
 func (s *clusterFile) Members(ctx context.Context, q Question) (*Members, error) {
-	if members, err := s.agent.askMembersDirectly(ctx, q); members != nil || err != nil {
+	if members, err := s.askMembersDirectly(ctx, s.agent, q); members != nil || err != nil {
 		return members, err
 	}
 	c, err := s.open(ctx)
@@ -45,53 +47,53 @@ func (s *clusterFile) Measure(ctx context.Context, login remote.Credentials, d t
 
 // Discover searches as a proxy would at its start, so it only uses the file if that was written for the same flags.
 func (s *clusterFile) Discover(ctx context.Context) (*Discovery, error) {
-	return (&cluster{finder: s.agent.finder, conf: s.conf}).Discover(ctx)
+	return (&Cluster{Command: s.Command, Conf: s.conf}).Discover(ctx)
 }
 
 func (s *clusterFile) Status(ctx context.Context, _ health.Depth) (*Status, error) {
-	return nil, s.agent.noProxyFailure(ctx, "")
+	return nil, s.agent.NoProxyFailure(ctx, "")
 }
 
 // open returns the cluster in the file, or an error if neither the file nor a setting names one.
-func (s *clusterFile) open(ctx context.Context) (*cluster, error) {
+func (s *clusterFile) open(ctx context.Context) (*Cluster, error) {
 	if s.opened != nil {
 		return s.opened, nil
 	}
 	a := s.agent
 	_, err := os.Stat(filepath.Join(a.NamedDir, datadir.ProxyDir, datadir.ClusterFile))
 	if errors.Is(err, os.ErrNotExist) && !s.conf.Sources.NamesCluster() {
-		return nil, a.noProxyFailure(ctx, "use the proxy's --data-dir, or name the cluster with --initial-cluster or --endpoints; or "+StartAgain)
+		return nil, a.NoProxyFailure(ctx, "use the proxy's --data-dir, or name the cluster with --initial-cluster or --endpoints; or "+local.StartAgain)
 	}
-	a.finder.Notef("no proxy answers in %s; using the cluster file there", a.NamedDir)
+	s.Notef("no proxy answers in %s; using the cluster file there", a.NamedDir)
 	s.conf.Sources.PreferFile = true
-	s.opened = &cluster{finder: a.finder, conf: s.conf}
+	s.opened = &Cluster{Command: s.Command, Conf: s.conf}
 	return s.opened, nil
 }
 
 // askMembersDirectly asks the members as the agent would have, if that has ended because its etcd has failed. Otherwise, both
 // results are nil. It runs as the agent's user, who has chosen the URLs and the files.
-func (a *Agent) askMembersDirectly(ctx context.Context, q Question) (answer *Members, err error) {
+func (c Command) askMembersDirectly(ctx context.Context, a *local.Agent, q Question) (answer *Members, err error) {
 	if a.DataDir == "" || !datadir.Exists(control.FailedMemberPath(a.DataDir)) {
 		return answer, nil
 	}
 	caller := os.Geteuid()
 	err = datadir.AsOwner(a.DataDir, func(path string) (err error) {
 		if failed := control.ReadFailedMember(path); failed != nil {
-			answer, err = a.askFor(ctx, failed, q)
+			answer, err = c.askFor(ctx, a, failed, q)
 		}
 		if answer != nil && os.Geteuid() != caller {
-			answer.guard = &config.Guard{Author: uint32(os.Geteuid())}
+			answer.Guard = &config.Guard{Author: uint32(os.Geteuid())}
 		}
 		return err
 	})
 	return answer, err
 }
 
-func (a *Agent) askFor(ctx context.Context, failed *control.FailedMember, q Question) (answer *Members, _ error) {
+func (c Command) askFor(ctx context.Context, a *local.Agent, failed *control.FailedMember, q Question) (answer *Members, _ error) {
 	conf, err := config.AgentValues(failed.Settings, nil).Parse()
 	if err == nil {
 		conf.DataDir = ""
-		answer, err = (&cluster{finder: a.finder, conf: conf}).Members(ctx, q)
+		answer, err = (&Cluster{Command: c, Conf: conf}).Members(ctx, q)
 	}
 	if err != nil {
 		return nil, withoutCluster(&failed.MemberFailure, prose.OfError(err))

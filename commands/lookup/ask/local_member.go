@@ -1,38 +1,27 @@
-package lookup
+package ask
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"net/netip"
-	"net/url"
 	"path/filepath"
 	"slices"
 	"strconv"
 
 	"etcdops/commands/console"
-	"etcdops/commands/control"
+	"etcdops/commands/lookup/local"
 	"etcdops/commands/platform"
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/promote"
 	"etcdops/promote/etcd"
-	"etcdops/proxy/policy"
-	"etcdops/proxy/ports"
 )
 
 // Blocker is a proxy that has the port of a member.
 type Blocker struct {
-	Name string // see Agent.Describe
+	Name string // see local.Agent.Describe
 	Stop string // the command that stops it for good; "" if this user can't see whether that is safe
-}
-
-// memberFiles returns the files that describe a member on this machine. They may be left over.
-func (m *Machine) memberFiles() []*platform.Etcd {
-	return slices.DeleteFunc(platform.Find(m.Root), func(file *platform.Etcd) bool { return !file.IsMember() })
 }
 
 func metricsURLs(files []*platform.Etcd) (urls []string) {
@@ -43,17 +32,17 @@ func metricsURLs(files []*platform.Etcd) (urls []string) {
 }
 
 // addLocal adds what is known about this machine. files may describe its member.
-func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform.Etcd) {
+func (c Command) addLocal(ctx context.Context, answer *Members, files []*platform.Etcd) {
 	members := answer.Evidence.Members
-	answer.LacksEtcdctl = f.LacksEtcdctl
+	answer.LacksEtcdctl = c.LacksEtcdctl
 	answer.TakenName = takenName(ctx, files, members)
 	if hasMoved(ctx, answer.Own, members) {
 		answer.NewPeerURLs = answer.Own.PeerURLs
 	}
-	installed := f.memberFiles()
+	installed := c.MemberFiles()
 	addPlatform(answer, installed)
 	markForced(members, slices.Concat(files, installed))
-	if where := platform.ForcedByUnit(f.Root); where != "" { // a unit may not say which member it starts
+	if where := platform.ForcedByUnit(c.Root); where != "" { // a unit may not say which member it starts
 		for _, here := range answer.Here(ctx) {
 			if m := members.ByID(here.ID); m != nil {
 				m.ForcedBy = cmp.Or(m.ForcedBy, where)
@@ -65,7 +54,7 @@ func (f Finder) addLocal(ctx context.Context, answer *Members, files []*platform
 		for _, m := range members {
 			isRunByAgent := m.Promoting || (answer.Own != nil && answer.Own.ID == m.ID)
 			if !isRunByAgent && file.Is(memberOf(&m)) {
-				f.addFileMember(ctx, answer, file, &m)
+				c.addFileMember(ctx, answer, file, &m)
 				return
 			}
 		}
@@ -96,7 +85,7 @@ func markForced(members health.Rows, files []*platform.Etcd) {
 }
 
 // addFileMember adds what a file, and this machine, show about the member that the file describes.
-func (f Finder) addFileMember(ctx context.Context, answer *Members, file *platform.Etcd, m *health.Row) {
+func (c Command) addFileMember(ctx context.Context, answer *Members, file *platform.Etcd, m *health.Row) {
 	answer.fileID = m.ID
 	answer.Platform = cmp.Or(file.Platform, answer.Platform)
 	answer.IsFileHere = file.Platform != nil
@@ -112,7 +101,7 @@ func (f Finder) addFileMember(ctx context.Context, answer *Members, file *platfo
 
 	// A proxy at the member's port keeps it from starting or, if the member shares its ports, takes its clients.
 	if (m.Status == member.Unreachable && !m.Runs()) || file.SharesPorts() {
-		answer.Blocker = f.blockerOf(ctx, file)
+		answer.Blocker = c.blockerOf(ctx, file)
 	}
 	if answer.Blocker != nil {
 		answer.PortTaken = m.ID
@@ -124,7 +113,7 @@ func (f Finder) addFileMember(ctx context.Context, answer *Members, file *platfo
 func takenName(ctx context.Context, files []*platform.Etcd, members health.Rows) string {
 	added := members.Where((*health.Row).IsOnlyAdded)
 	for _, file := range files {
-		isAddedHere := func(m health.Row) bool { return file.Is(memberOf(&m)) && IsHere(ctx, m.PeerURLs) }
+		isAddedHere := func(m health.Row) bool { return file.Is(memberOf(&m)) && local.IsHere(ctx, m.PeerURLs) }
 		hasItsName := func(m health.Row) bool { return m.Name == file.Name() }
 		if slices.ContainsFunc(added, isAddedHere) && slices.ContainsFunc(members.Without(added...), hasItsName) {
 			return file.Name()
@@ -137,15 +126,17 @@ func takenName(ctx context.Context, files []*platform.Etcd, members health.Rows)
 // URL, but not that of the peer URL in the member list. Its etcd couldn't start with the listed URL.
 func hasMoved(ctx context.Context, own *health.Own, members health.Rows) bool {
 	isAlone := own != nil && !own.Silent && len(members) == 1 && members[0].ID == own.ID && members[0].Serves
-	return isAlone && !member.SamePeerURLs(own.PeerURLs, members[0].PeerURLs) && IsHere(ctx, own.PeerURLs) && !IsHere(ctx, members[0].PeerURLs)
+	return isAlone && !member.SamePeerURLs(own.PeerURLs, members[0].PeerURLs) && local.IsHere(ctx, own.PeerURLs) && !local.IsHere(ctx, members[0].PeerURLs)
 }
 
 // NewPeerURLs returns the peer URLs in a member's file, if etcd listens there and not at the URLs in the member list.
 // Otherwise, it returns nil: etcd only reads the file's URLs at its first start, so they may be the outdated ones.
 func NewPeerURLs(ctx context.Context, file *platform.Etcd, listed []string) []string {
 	own, listeners := member.PeerURLSet(file.AdvertisedPeerURLs()), file.ListenPeerURLs()
-	own = slices.DeleteFunc(own, func(u string) bool { return member.IsDefaultURL(u) || !reachesListener(ctx, listeners, []string{u}) })
-	if len(own) == 0 || reachesListener(ctx, listeners, listed) {
+	own = slices.DeleteFunc(own, func(u string) bool {
+		return member.IsDefaultURL(u) || !local.ReachesListener(ctx, listeners, []string{u})
+	})
+	if len(own) == 0 || local.ReachesListener(ctx, listeners, listed) {
 		return nil
 	}
 	return own
@@ -161,16 +152,16 @@ func memberOf(row *health.Row) member.Member {
 }
 
 // blockerOf returns the proxy that listens at a member's address, or nil.
-func (f Finder) blockerOf(ctx context.Context, file *platform.Etcd) *Blocker {
+func (c Command) blockerOf(ctx context.Context, file *platform.Etcd) *Blocker {
 	if file.IsEmpty() {
 		return nil
 	}
-	for _, r := range f.search(ctx).proxies {
+	for _, r := range c.Search(ctx).Proxies() {
 		if !collide(ctx, r.ListenClientURLs, file.ListenURLs()) {
 			continue
 		}
 
-		b := &Blocker{Name: (&Agent{Registration: r.Registration}).Describe(ctx)}
+		b := &Blocker{Name: r.Describe(ctx)}
 		if r.Forbidden {
 			return b
 		}
@@ -188,72 +179,21 @@ func (f Finder) blockerOf(ctx context.Context, file *platform.Etcd) *Blocker {
 
 // collide reports whether two programs can't both listen at their URLs.
 func collide(ctx context.Context, a, b []string) bool {
-	return reachesListener(ctx, a, b) || reachesListener(ctx, b, a)
-}
-
-// reachesListener reports whether a connection to one of the URLs reaches one of the listeners.
-func reachesListener(ctx context.Context, listeners, urls []string) bool {
-	var parsed []url.URL
-	for _, raw := range listeners {
-		if u, err := url.Parse(raw); err == nil {
-			parsed = append(parsed, *u)
-		}
-	}
-	return slices.ContainsFunc(urls, policy.IsOwnURL(ctx, parsed))
+	return local.ReachesListener(ctx, a, b) || local.ReachesListener(ctx, b, a)
 }
 
 // withBlocker adds a cause to the error for a cluster that doesn't answer: a recovery is running, or a proxy has a
 // member's port. Without a member list, it is unknown whether that member is still needed.
-func (f Finder) withBlocker(ctx context.Context, err error, files []*platform.Etcd) error {
+func (c Command) withBlocker(ctx context.Context, err error, files []*platform.Etcd) error {
 	for _, file := range files {
 		if isRecovering(file) {
 			return console.Fail(console.ExitNoCluster, fmt.Errorf("a recovery is running in %s; %w", file.DataDir(), err), "keep the members of that cluster off until the recovery has ended")
 		}
-		if b := f.blockerOf(ctx, file); b != nil && b.Stop != "" {
+		if b := c.blockerOf(ctx, file); b != nil && b.Stop != "" {
 			text := prose.F("%s has the port of the etcd in %s, which can't start meanwhile; %s", b.Name, file.Path, prose.OfError(err))
 			return console.Fail(console.ExitNoCluster, &prose.Error{Text: text, Err: err},
 				prose.F("if that member should run, stop the proxy: `%s`; then start etcd. Otherwise, %s", b.Stop, console.Hint(err)))
 		}
 	}
 	return err
-}
-
-// startHint returns the hint for a proxy that isn't running: the usual one, unless that proxy could take the port of
-// this machine's etcd.
-func (m *Machine) startHint(ctx context.Context, usual prose.Text) prose.Text {
-	mayBeMember := func(file *platform.Etcd) bool {
-		return (file.IsMember() && !file.IsEmpty()) || (file.Platform != nil && errors.Is(file.Err, fs.ErrPermission))
-	}
-	var hint prose.Text
-	switch {
-	case slices.ContainsFunc(platform.Find(m.Root), mayBeMember):
-		hint = "etcd may run on this machine: see its cluster with `sudo etcdops members`, and settings for a proxy beside it with `sudo etcdops proxy discover`"
-	case m.serviceFoundPortTaken(), m.memberHasDefaultPort(ctx):
-		hint = "if a member has the proxy's port, see its cluster with `etcdops members --endpoints URL`; a proxy needs other --listen-client-urls"
-	default:
-		return usual
-	}
-	if m.hasService() {
-		hint = serviceLog + "; " + hint
-	}
-	return hint
-}
-
-// memberHasDefaultPort reports whether an etcd member listens at 127.0.0.1:2379.
-func (m *Machine) memberHasDefaultPort(ctx context.Context) bool {
-	return m.Root != "" && len(ports.HeldByMember(ctx, netip.MustParseAddrPort("127.0.0.1:2379"), nil)) > 0
-}
-
-// serviceFoundPortTaken reports whether the packaged service has found a member at its port.
-func (m *Machine) serviceFoundPortTaken() bool {
-	record, _ := control.ReadMemberPorts(m.ServiceDataDir)
-	return m.ServiceDataDir != "" && len(record) > 0
-}
-
-// IsHere reports whether one of the URLs has an address of this machine.
-func IsHere(ctx context.Context, urls []string) bool {
-	return slices.ContainsFunc(urls, func(raw string) bool {
-		u, err := url.Parse(raw)
-		return err == nil && reachesListener(ctx, []string{"http://0.0.0.0:" + u.Port()}, []string{raw})
-	})
 }
