@@ -255,6 +255,20 @@ func TestTwoStockEtcds(t *testing.T) {
 	})
 }
 
+// A cluster may advertise an address at which another one answers. That isn't enough to take them for the same.
+func TestReusedAddress(t *testing.T) {
+	s := newShell(t)
+	s.installEtcdctl()
+	s.startMember()
+	s.startEtcd("clone", "$CLONE", "$CLONE_PEER", "--advertise-client-urls http://$CLONE,http://$CLIENT")
+	s.write("former.env", "ETCD_NAME=former", "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://$DOWN", "ETCD_LISTEN_CLIENT_URLS=http://$CLIENT")
+	s.check([]typed{
+		{line: "ETCD_ENDPOINTS=$CLONE ETCDCTL_ENDPOINTS=$CLIENT etcdops defrag --dry-run", code: 2, stderr: []string{"which is meant"}},
+		{line: "ETCD_ENDPOINTS=$CLONE ETCDCTL_ENDPOINTS=$CLIENT ETCDCTL_PASSWORD=secret etcdops members --user root", code: 2, stderr: []string{"ETCDCTL_PASSWORD ignored"}},
+		{line: "ETCDCTL_ENDPOINTS=$CLIENT etcdops etcdctl --config-file former.env put k v", code: 2, stderr: []string{"which is meant"}},
+	})
+}
+
 func TestEtcdctlsLogin(t *testing.T) {
 	s := newShell(t)
 	s.startMember()

@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/urfave/cli/v2"
@@ -148,6 +151,32 @@ func TestPrecedence(t *testing.T) {
 			}}
 			must(t, app.Run(words))
 		})
+	}
+}
+
+// Guesses, files that may be a proxy's or a member's, and etcdctl's TLS files are all settled without a connection.
+func TestChoosingAsksNoCluster(t *testing.T) {
+	var connections atomic.Int32
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.Config.ConnState = func(net.Conn, http.ConnState) { connections.Add(1) }
+	server.Start()
+	defer server.Close()
+
+	f := Finder{Console: &console.Console{Stderr: io.Discard, Environ: []string{"ETCDCTL_CACERT=ca"}}, Machine: machineWith(t, "comments debian-data")}
+	must(t, os.WriteFile("etc/etcd.env", []byte("ETCD_DATA_DIR=gone\nETCD_INITIAL_ADVERTISE_PEER_URLS="+server.URL), 0o600))
+	must(t, os.WriteFile("either.yaml", []byte("advertise-client-urls: "+server.URL+"\ninitial-cluster: "+server.URL), 0o600))
+	for name, text := range map[string]string{"": "", config.FileFlag: "either.yaml", "endpoints": server.Listener.Addr().String()} {
+		for purpose := range Delete + 1 {
+			given := config.Given{Flags: config.Values{}, Variables: config.Values{}}
+			if name != "" {
+				given.AddFlag(name, text)
+			}
+			_, err := f.ForCluster(t.Context(), purpose, given, remote.Credentials{})
+			must(t, err)
+		}
+	}
+	if connections.Load() > 0 {
+		t.Error("a cluster was asked")
 	}
 }
 

@@ -157,19 +157,24 @@ func (s *side) ask(ctx context.Context) *side {
 	return s
 }
 
-// compare reports whether b is the cluster of a, which has been asked. It asks b, unless that has one of a's URLs.
+// compare reports whether b is the cluster of a, which has been asked. The strongest evidence comes first. That a only
+// advertises a URL proves little, because another cluster may have that address by now.
 func compare(ctx context.Context, a, b *side) relation {
-	if b.answer == nil && overlap(a.urls(), b.urls()) {
+	ours, isAtURLOfB := cmp.Or(a.answer, new(ask.Members)), func(m health.Row) bool { return slices.Contains(b.urls(), m.AnsweredAt) }
+	if b.answer == nil && b.err == nil && slices.ContainsFunc(ours.Evidence.Members.Answering(), isAtURLOfB) { // b needn't be asked
 		return same
 	}
-	haveAnswered := b.ask(ctx).answer != nil && a.answer != nil
-	switch {
-	case haveAnswered && a.answer.ClusterID != b.answer.ClusterID:
+
+	members, haveAnswered := ours.List(), b.ask(ctx).answer != nil && a.answer != nil
+	switch file := b.file(); {
+	case haveAnswered && ours.ClusterID != b.answer.ClusterID:
 		return different
-	case haveAnswered && a.answer.ClusterID != member.StockClusterID && !member.IsStock(a.answer.List()...): // the ID is unique
+	case haveAnswered && ours.ClusterID != member.StockClusterID && !member.IsStock(members...): // the ID is unique
 		return same
-	case a.answer != nil && b.answer == nil && b.file() != nil && b.file().Names(a.answer.List()):
+	case b.answer == nil && file != nil && file.Names(members):
 		return same
+	case b.answer == nil && file != nil && file.IsMember() && len(members) > 0: // a lacks the file's member
+		return different
 	case overlap(addressesOf(ctx, a.urls()), addressesOf(ctx, b.urls())):
 		return same
 	case haveAnswered: // two stock etcds
