@@ -1,8 +1,7 @@
 package config
 
 import (
-	"maps"
-	"slices"
+	"cmp"
 	"strings"
 
 	"etcdops/discover/remote"
@@ -15,22 +14,22 @@ var etcdctlSettings = map[string]string{
 	"ETCDCTL_USER": "", "ETCDCTL_PASSWORD": "",
 }
 
-// EtcdctlVariables returns the names of the variables that are set and tell etcdctl how to reach a cluster,
-// apart from the login.
-func EtcdctlVariables(getenv func(string) string) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(etcdctlSettings)), func(name string) bool { return getenv(name) == "" || etcdctlSettings[name] == "" })
+// EtcdctlSource returns the name of the variable that tells etcdctl where its cluster is, or "".
+func EtcdctlSource(getenv func(string) string) string {
+	values := EtcdctlValues(getenv)
+	return cmp.Or(values["discovery-srv"].Where, values["endpoints"].Where)
 }
 
 // EtcdctlNamesCluster reports whether etcdctl's variables say where a cluster is.
-func EtcdctlNamesCluster(getenv func(string) string) bool {
-	return getenv("ETCDCTL_ENDPOINTS")+getenv("ETCDCTL_DISCOVERY_SRV") != ""
-}
+func EtcdctlNamesCluster(getenv func(string) string) bool { return EtcdctlSource(getenv) != "" }
 
-// EtcdctlValues returns the settings in EtcdctlVariables.
+// EtcdctlValues returns the settings in the variables that tell etcdctl how to reach a cluster, apart from the login.
 func EtcdctlValues(getenv func(string) string) Values {
 	values := Values{}
-	for _, variable := range EtcdctlVariables(getenv) {
-		values[etcdctlSettings[variable]] = variableValue(variable, unquote(getenv(variable)))
+	for variable, name := range etcdctlSettings {
+		if text := getenv(variable); text != "" && name != "" {
+			values[name] = variableValue(variable, unquote(text))
+		}
 	}
 	return values
 }
@@ -70,9 +69,6 @@ func LoginOfEtcdctl(user, password string) remote.Credentials {
 	}
 	return remote.Credentials{Name: user, Password: password}
 }
-
-// EtcdctlFileVariables are etcdctl's variables for TLS files.
-var EtcdctlFileVariables = []string{"ETCDCTL_CACERT", "ETCDCTL_CERT", "ETCDCTL_KEY"}
 
 // WithEtcdctlFiles is like WithEtcdctl, but only adds the CA if c has none, and the certificate and its key if c has none.
 func (c *Config) WithEtcdctlFiles(getenv func(string) string) (*Config, error) {

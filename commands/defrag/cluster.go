@@ -92,8 +92,6 @@ func (r *run) readAt(ctx context.Context, depth health.Depth) error {
 		return console.MarkRetryable(err)
 	case err != nil:
 		return err
-	case r.cluster != nil && answer.ClusterID != r.cluster.id:
-		return refusal(seeMembers, "%w", &member.WrongClusterError{Pinned: r.cluster.id, Seen: answer.ClusterID})
 	case answer.Limit == health.NeedsCertificates:
 		return console.WithReason(console.ReasonPermission, refusal(local.AsRoot, "this user has no certificates for the members"))
 	}

@@ -46,9 +46,6 @@ const (
 
 // checkSettings refuses if another setting names another cluster. If the two can't be compared, it only refuses Delete.
 func (t *Target) checkSettings(ctx context.Context, answer *ask.Members) error {
-	if t.compared == answer.ClusterID {
-		return nil
-	}
 	defer t.finder.Await("comparing the clusters that this machine's settings name")()
 	others, chosen := t.others(ctx, answer), &side{Target: t, answer: answer}
 	if t.unread != nil && t.purpose == Delete {
@@ -63,11 +60,7 @@ func (t *Target) checkSettings(ctx context.Context, answer *ask.Members) error {
 			t.finder.Notef("using %s; it can't be compared with %s", chosen.describe(), other.describe())
 		}
 	}
-	err := t.checkStock(ctx, answer)
-	if err == nil {
-		t.compared = answer.ClusterID
-	}
-	return err
+	return t.checkStock(ctx, answer)
 }
 
 // others returns the settings that the list has passed over, although the operator may mean them. It asks nobody.
@@ -123,7 +116,7 @@ func (s *side) etcdctls() *side {
 	}
 	maps.Copy(values, variables)
 
-	other := &side{Target: &Target{finder: s.finder.Quiet(), isEtcdctls: true}, name: cmp.Or(variables["discovery-srv"].Where, variables["endpoints"].Where)}
+	other := &side{Target: &Target{finder: s.finder.Quiet(), isEtcdctls: true}, name: config.EtcdctlSource(s.finder.Getenv)}
 	conf, err := values.Parse()
 	if other.err = err; err == nil {
 		// An endpoint without a scheme is https with the files of s, and http without them. Try both.

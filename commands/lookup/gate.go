@@ -50,11 +50,12 @@ func (t *Target) gate(ctx context.Context, q ask.Question, answer *ask.Members) 
 	if t.purpose > Check {
 		answer = t.withHiddenLists(ctx, q, answer)
 		verdict := health.Judge(answer.Evidence)
-		err = cmp.Or(t.checkSettings(ctx, answer), checkStray(answer, verdict), err, t.checkSplit(ctx, answer, verdict), t.checkEmpty(ctx, answer, verdict))
+		err = cmp.Or(t.checkIdentity(ctx, answer), checkStray(answer, verdict), err, t.checkSplit(ctx, answer, verdict), t.checkEmpty(ctx, answer, verdict))
 	}
 	if err != nil {
 		return nil, prose.AlsoWrap(err, ErrRefused)
 	}
+	t.passed = answer.ClusterID
 	return answer, nil
 }
 
@@ -83,6 +84,17 @@ func (t *Target) withHiddenLists(ctx context.Context, q ask.Question, answer *as
 	}
 	asUser, _ := t.asker.Members(ctx, q) // the program reports why its login fails
 	return cmp.Or(asUser, answer)
+}
+
+// checkIdentity compares the first answer with the other settings, and each later one with the first.
+func (t *Target) checkIdentity(ctx context.Context, answer *ask.Members) error {
+	switch t.passed {
+	case 0:
+		return t.checkSettings(ctx, answer)
+	case answer.ClusterID:
+		return nil
+	}
+	return console.Fail(console.ExitRefused, &member.WrongClusterError{Pinned: t.passed, Seen: answer.ClusterID}, "see what has happened with `etcdops members`")
 }
 
 // checkOwnMember refuses a single etcd that may only have taken the place of this machine's member and its cluster.

@@ -50,19 +50,17 @@ type Cluster struct {
 
 // memberFiles is like local.Machine.MemberFiles, but prefers the command's own file.
 func (c *Cluster) memberFiles() []*platform.Etcd {
-	if c.File != nil && c.File.IsMember() {
+	if c.described().IsMember() {
 		return []*platform.Etcd{c.File}
 	}
 	return c.MemberFiles()
 }
 
 // Guard returns the protection for the TLS files in Conf, or nil.
-func (c *Cluster) Guard() *config.Guard {
-	if c.File == nil {
-		return nil
-	}
-	return c.File.Guard
-}
+func (c *Cluster) Guard() *config.Guard { return c.described().Guard }
+
+// described returns File, or an empty file if there is none.
+func (c *Cluster) described() *platform.Etcd { return cmp.Or(c.File, new(platform.Etcd)) }
 
 // useDefaultClientURL moves a default cluster from its silent peer URLs to its client URL, and reports whether it has done
 // so. As etcdctl does, it uses TLS if there are TLS files. Without them, it doesn't try beside a file that may name some,
@@ -122,15 +120,13 @@ func (c *Cluster) Members(ctx context.Context, q Question) (*Members, error) {
 		answer.ServerName = cmp.Or(answer.TLS["tls-server-name"], direct.ServerName(answering[0].ClientURL()))
 	}
 
-	if c.File != nil { // also if its member has been removed
-		answer.Platform = c.File.Platform
-	}
-	if c.File != nil && c.File.IsMember() {
+	answer.Platform = c.described().Platform // also if its member has been removed
+	if c.described().IsMember() {
 		answer.EtcdConfig = c.File.ConfigFile
 	}
 	c.addLocal(ctx, answer, c.memberFiles())
 	hasMemberList := r.Members[0].ID != 0 // auth may hide it
-	if c.File != nil && c.File.ListsItself() && hasMemberList && answer.fileID == 0 {
+	if c.described().ListsItself() && hasMemberList && answer.fileID == 0 {
 		answer.LacksFileMember, answer.Note = true, prose.F("the member in %s isn't in this cluster, and either side may have lost its data; before you add it, see: `etcdops help lost-data`", c.File.Path)
 	}
 	return answer, nil
@@ -142,10 +138,7 @@ func (c *Cluster) Measure(ctx context.Context, login remote.Credentials, d time.
 	if err != nil {
 		return nil, err
 	}
-	m := new(Measurement)
-	if c.File != nil {
-		m.ConfigFile = c.File.Path
-	}
+	m := &Measurement{ConfigFile: c.described().Path}
 	m.Measurement, err = measure.Run(ctx, inspector, r.List(), d)
 	return m, err
 }
