@@ -109,24 +109,14 @@ func (a *Agent) Failure(ctx context.Context, err error) error {
 	case errors.Is(err, os.ErrPermission):
 		return console.Fail(console.ExitFailed, err, AsRoot)
 	case errors.As(err, new(*control.OldAgentError)):
-		return a.tooOldFailure(ctx, err)
+		return console.Fail(console.ExitRefused, fmt.Errorf("%s %w", a.Describe(ctx), err),
+			"a restart can lock clients out, so first read step 1 for 2.1.0 in docs/upgrading.md; until then, name a member with --endpoints")
 	case control.IsNotRunning(err) && a.NamedDir != "":
 		return a.NoProxyFailure(ctx, "")
 	case control.IsNotRunning(err), errors.Is(err, control.ErrExiting): // the agent was there a moment ago
 		return console.Fail(console.ExitFailed, control.ErrExiting, "if it is being restarted, run this command again")
 	}
 	return console.Fail(console.ExitFailed, err, "check the proxy's log, and whether its process is running")
-}
-
-// tooOldFailure ends a command whose agent is too old to be asked.
-func (a *Agent) tooOldFailure(ctx context.Context, err error) error {
-	err = fmt.Errorf("%s %w", a.Describe(ctx), err)
-	condition, name, url := prose.Text("if it is a member, "), "NAME", "URL"
-	if own, isMember := strings.CutPrefix(a.Mode, "member "); isMember && len(a.ListenClientURLs) > 0 {
-		condition, name, url = "", own, DialURL(a.ListenClientURLs[0], a.PID, false)
-	}
-	return console.Fail(console.ExitRefused, err, prose.F("%sfirst ask: `%s`, for TLS with --cacert, --cert and --key; to restart a service: `systemctl restart %s`",
-		condition, console.Quote("etcdops", "members", "--may-stop", name, "--endpoints", url), console.Quote(cmp.Or(a.Unit, "UNIT"))))
 }
 
 // NoProxyFailure ends a command that has found no agent in the named data directory. hint is used unless there is a
