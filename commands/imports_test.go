@@ -32,7 +32,7 @@ var mayImport = map[string]string{
 	"commands/platform":     "commands/config commands/console commands/yamlfile discover",
 	"commands/report":       "commands/console commands/control commands/diagnosis commands/lookup/ask commands/lookup/local commands/platform discover discover/health discover/health/measure discover/health/plan promote proxy/admin",
 	"commands/smoke":        "commands/console",
-	"commands/lookup":       "commands/config commands/console commands/control commands/lookup/ask commands/lookup/local commands/maintenance commands/platform discover discover/health discover/health/collect promote/etcd",
+	"commands/lookup":       "commands/config commands/console commands/control commands/lookup/ask commands/lookup/local commands/maintenance commands/platform discover discover/health discover/health/collect promote/etcd discover/health/plan",
 	"commands/yamlfile":     "commands/console",
 	"discover":              "discover/choice discover/health/collect",
 	"discover/choice":       "",

@@ -150,14 +150,10 @@ func (s *side) ask(ctx context.Context) *side {
 	return s
 }
 
-// compare reports whether b is the cluster of a, which has been asked. The strongest evidence comes first. That a only
-// advertises a URL proves little, because another cluster may have that address by now.
+// compare reports whether b is the cluster of a, which has been asked. It asks b once. The strongest evidence comes first:
+// a shared URL proves little, because a stray member or another cluster may have that address by now.
 func compare(ctx context.Context, a, b *side) relation {
-	ours, isAtURLOfB := cmp.Or(a.answer, new(ask.Members)), func(m health.Row) bool { return slices.Contains(b.urls(), m.AnsweredAt) }
-	if b.answer == nil && b.err == nil && slices.ContainsFunc(ours.Evidence.Members.Answering(), isAtURLOfB) { // b needn't be asked
-		return same
-	}
-
+	ours := cmp.Or(a.answer, new(ask.Members))
 	members, haveAnswered := ours.List(), b.ask(ctx).answer != nil && a.answer != nil
 	switch file := b.file(); {
 	case haveAnswered && ours.ClusterID != b.answer.ClusterID:
@@ -249,13 +245,17 @@ func (t *Target) checkStock(ctx context.Context, answer *ask.Members) error {
 	if t.isLocal || !member.IsStock(answer.List()...) || !member.OnlyLocal(m.AnsweredAt) {
 		return nil
 	}
-	found, err := t.Discover(ctx)
-	if err != nil {
-		return err
+	search := answer.Search
+	if search == nil { // only the agent knows its sources
+		found, err := t.Discover(ctx)
+		if err != nil {
+			return err
+		}
+		search = found.Resolution
 	}
 
 	own := addressesOf(ctx, slices.Concat([]string{m.AnsweredAt}, m.ClientURLs, m.PeerURLs))
-	for _, source := range found.Resolution.Sources {
+	for _, source := range search.Sources {
 		// The other sources count even if they weren't used, because the cluster file only has the advertised URLs.
 		isUnusedClusterFile := source.Name == discover.SourceClusterFile && source.State != discover.SourceUsed
 		n := slices.IndexFunc(source.URLs, func(url string) bool { return !overlap(addressesOf(ctx, []string{url}), own) })

@@ -9,8 +9,8 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/lookup/ask"
-	"etcdops/discover/datadir"
 	"etcdops/discover/health"
+	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 	"etcdops/promote/etcd"
@@ -53,10 +53,22 @@ func (t *Target) gate(ctx context.Context, q ask.Question, answer *ask.Members) 
 		err = cmp.Or(t.checkIdentity(ctx, answer), checkStray(answer, verdict), err, t.checkSplit(ctx, answer, verdict), t.checkEmpty(ctx, answer, verdict))
 	}
 	if err != nil {
-		return nil, prose.AlsoWrap(err, ErrRefused)
+		return nil, prose.AlsoWrap(t.withTLSHint(err, answer), ErrRefused)
 	}
 	t.passed = answer.ClusterID
 	return answer, nil
+}
+
+// withTLSHint completes the hint of a refusal, if the target has brought the TLS files. --endpoints alone would lack them.
+func (t *Target) withTLSHint(refusal error, answer *ask.Members) error {
+	var flags []string
+	for _, flag := range (plan.Etcdctl{Files: answer.TLSFiles}).TLSFlags(answer.Evidence.Members) {
+		flags = append(flags, "--"+flag.Name, flag.Value)
+	}
+	if failure, ok := errors.AsType[*console.Failure](refusal); ok && len(flags) > 0 && (t.isLocal || t.agent != nil) {
+		failure.Hint += prose.F("; beside --endpoints, add `%s`", console.Quote(flags...))
+	}
+	return refusal
 }
 
 // nameInAdvice makes the commands in the advice name the target with a flag, if the gate might refuse them otherwise.
@@ -105,7 +117,7 @@ func (t *Target) checkOwnMember(answer *ask.Members) error {
 		owner = file.Path
 	case !t.isAnyEtcd || !member.IsStock(members...):
 		return nil
-	case t.unread != nil && t.unread.Platform != nil && datadir.Exists(t.unread.Path):
+	case t.unread != nil && t.unread.MayBeOtherMembers():
 		owner = t.unread.Path
 	case t.finder.ServiceHas(etcd.MemberDir):
 		owner = t.finder.ServiceDataDir
@@ -131,9 +143,9 @@ func checkStray(answer *ask.Members, verdict *health.Verdict) error {
 
 	mayBeAlone := answer.ListUnconfirmed && len(answer.Evidence.Members) == 1
 	for _, other := range answer.Foreign {
-		listsMember := other.ListsMember && verdict.Has(health.Stray)
-		mayListMember := other.NeedsUser && (other.Revision > member.EmptyRevision || mayBeAlone)
-		if (listsMember || mayListMember) && !answer.IsChosen {
+		// A cluster only has a revision here if it lists our only member, or hides its list. It needs no quorum to count.
+		mayListMember := other.Revision > member.EmptyRevision || (other.NeedsUser && mayBeAlone) || (other.ListsMember && verdict.Has(health.Stray))
+		if mayListMember && !answer.IsChosen {
 			return strayFailure(m.Name, m.AnsweredAt, other.ClusterID, other.ClientURL)
 		}
 	}

@@ -15,13 +15,21 @@ import (
 	"etcdops/discover/prose"
 )
 
+const debiansFile = "/etc/default/etcd"
+
 // DataDir returns the member's data directory, or "" if it is unknown.
 func (e *Etcd) DataDir() string {
 	dir := e.values["data-dir"].Text
-	if root, isDebians := strings.CutSuffix(e.Path, "/etc/default/etcd"); isDebians && dir == "" {
+	if root, isDebians := strings.CutSuffix(e.Path, debiansFile); isDebians && dir == "" {
 		return filepath.Join(root, "/var/lib/etcd/default") // the package's unit sets it
 	}
 	return dir
+}
+
+// MayBeOtherMembers reports whether a file that can't be read may describe another member than a stock etcd. Debian's is
+// that etcd's own file, and k3s and RKE2 have directories on machines without a member too.
+func (e *Etcd) MayBeOtherMembers() bool {
+	return e.Platform != nil && !strings.HasSuffix(e.Path, debiansFile) && datadir.Exists(filepath.Dir(e.Path))
 }
 
 // HasData reports whether this user sees a member in the data directory.

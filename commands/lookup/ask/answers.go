@@ -9,6 +9,7 @@ import (
 	"etcdops/commands/lookup/local"
 	"etcdops/commands/maintenance"
 	"etcdops/commands/platform"
+	"etcdops/discover"
 	"etcdops/discover/health"
 	"etcdops/discover/health/measure"
 	"etcdops/discover/member"
@@ -48,8 +49,9 @@ type Members struct {
 	LacksFileMember bool
 	// Stray is the member that has answered first, alone, if the search has chosen the cluster that lists it instead. It
 	// is nil if that member has shown that it has never stored a key, because nobody can mean it then.
-	Stray *member.Member
-	Guard *config.Guard // the protection for TLSFiles
+	Stray  *member.Member
+	Search *discover.Resolution // how this process has found the cluster; nil if it has asked an agent
+	Guard  *config.Guard        // the protection for TLSFiles
 
 	fileID member.MemberID // the member that a file describes, or 0
 }

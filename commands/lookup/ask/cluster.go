@@ -87,7 +87,7 @@ func (c *Cluster) useDefaultClientURL(ctx context.Context) bool {
 // noteSkipped prints Skipped once, after the cluster has answered.
 func (c *Cluster) noteSkipped() {
 	if c.Skipped != nil {
-		c.Notef("%s", console.WithHint(c.Skipped))
+		c.Notef("the etcd that answers may be another one: %s", console.WithHint(c.Skipped))
 		c.Skipped = nil
 	}
 }
@@ -105,7 +105,7 @@ func (c *Cluster) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 
 	defer c.Await(q.activity())()
-	answer := &Members{Members: collectMembers(ctx, r, inspector, q), Through: c.describe(r.UsedSource())}
+	answer := &Members{Members: collectMembers(ctx, r, inspector, q), Through: c.describe(r.UsedSource()), Search: r}
 	isEmptyStray := func(m health.Row) bool {
 		return m.OtherClusterID == r.Stray.ClusterID && m.OtherClusterRevision == member.EmptyRevision
 	}

@@ -35,16 +35,19 @@ func (c *Cluster) failure(r *discover.Resolution, sources discover.Config, err e
 
 	files := c.memberFiles()
 	hasTLSError := slices.ContainsFunc(r.Errors(), func(err error) bool { return remote.TLSCause(err) != "" })
-	lacksTLSFiles := hasTLSError && sources.Members.Settings.Files() == remote.TLSFiles{}
-	if lacksTLSFiles && c.File == nil && len(files) > 0 && !files[0].IsStock() {
+	if hasTLSError && sources.Members.Settings.Files() == (remote.TLSFiles{}) && c.File == nil && len(files) > 0 && !files[0].IsStock() {
 		return console.Fail(console.ExitNoCluster, err, prose.F("to use the certificates of this machine's etcd, add: %s", files[0].Flag()))
 	}
 
+	hint := prose.Text("name the cluster with --initial-cluster, --endpoints or --config-file")
 	if sources.NamesCluster() {
-		hint := c.variableHint(sources) + "to see each step, run `etcdops proxy discover` with the same settings"
-		return console.Fail(console.ExitNoCluster, err, c.noClusterHint(r, err, hint))
+		hint = c.variableHint(sources) + "to see each step, run `etcdops proxy discover` with the same settings"
 	}
-	return console.Fail(console.ExitNoCluster, err, c.noClusterHint(r, err, "name the cluster with --initial-cluster, --endpoints or --config-file"))
+	hint = c.noClusterHint(r, err, hint)
+	if c.Conf.WhereName("cacert") == "ETCDCTL_CACERT" && !c.IsFromVariable { // the operator may not know of it
+		hint = "ETCDCTL_CACERT is set, so an endpoint without http:// gets TLS; " + hint
+	}
+	return console.Fail(console.ExitNoCluster, err, hint)
 }
 
 // variableHint begins a hint with the variable that has named the cluster, because the operator may not know of it.

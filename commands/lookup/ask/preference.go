@@ -17,7 +17,8 @@ func (answer *Members) ByPreference(here health.Rows) health.Rows {
 		return !answer.OnlyTLS || member.UsesTLS(m.AnsweredAt)
 	})
 
-	usable := answering.Voters().Serving().Where(func(m *health.Row) bool { return m.Used })
+	halves := health.Judge(answer.Evidence).Halves // another user can't see which one the proxy uses
+	usable := answering.Voters().Serving().Where(func(m *health.Row) bool { return m.Used && (halves == nil || halves[0].Has(m)) })
 	return slices.Concat(usable, answering.Voters(), answering)
 }
 
