@@ -112,7 +112,6 @@ type Choice struct {
 	Stray    *Answer          // the stray member that the search has passed over, or nil
 	Forks    []member.Mark    // the forks that the search has passed over
 	Foreign  []member.Foreign // other clusters at the source's URLs; only for Compare and Foreign
-
 }
 
 // search is one evaluation of the rules. Step 1 derives the fields below facts. Steps 2 and 3 only read them,
