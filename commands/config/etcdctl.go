@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"strings"
 
 	"etcdops/discover/remote"
@@ -16,8 +15,13 @@ var etcdctlSettings = map[string]string{
 
 // EtcdctlSource returns the name of the variable that tells etcdctl where its cluster is, or "".
 func EtcdctlSource(getenv func(string) string) string {
-	values := EtcdctlValues(getenv)
-	return cmp.Or(values["discovery-srv"].Where, values["endpoints"].Where)
+	switch {
+	case getenv("ETCDCTL_DISCOVERY_SRV") != "":
+		return "ETCDCTL_DISCOVERY_SRV"
+	case getenv("ETCDCTL_ENDPOINTS") != "":
+		return "ETCDCTL_ENDPOINTS"
+	}
+	return ""
 }
 
 // EtcdctlNamesCluster reports whether etcdctl's variables say where a cluster is.

@@ -79,6 +79,7 @@ var precedence = []struct{ line, machine, want string }{
 	{"members", "p q", "exit 2"},
 	{"ETCDCTL_ENDPOINTS=a:1 members", "p", "proxy p"},
 	{"ETCDCTL_ENDPOINTS=a:1 members", "kubeadm kubeadm-data", "etcdctl's variables"},
+	{"ETCDCTL_DISCOVERY_SRV=example.org members", "kubeadm kubeadm-data", "etcdctl's variables"},
 	{"members", "failed kubeadm kubeadm-data", "cluster file service"},
 
 	// A platform's file that names a cluster.
