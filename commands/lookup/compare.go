@@ -153,12 +153,11 @@ func (s *side) ask(ctx context.Context) *side {
 // compare reports whether b is the cluster of a, which has been asked. It asks b once. The strongest evidence comes first:
 // a shared URL proves little, because a stray member or another cluster may have that address by now.
 func compare(ctx context.Context, a, b *side) relation {
-	ours := cmp.Or(a.answer, new(ask.Members))
-	members, haveAnswered := ours.List(), b.ask(ctx).answer != nil && a.answer != nil
+	members, haveAnswered := cmp.Or(a.answer, new(ask.Members)).List(), b.ask(ctx).answer != nil && a.answer != nil
 	switch file := b.file(); {
-	case haveAnswered && ours.ClusterID != b.answer.ClusterID:
+	case haveAnswered && a.answer.ClusterID != b.answer.ClusterID:
 		return different
-	case haveAnswered && ours.ClusterID != member.StockClusterID && !member.IsStock(members...): // the ID is unique
+	case haveAnswered && a.answer.ClusterID != member.StockClusterID && !member.IsStock(members...): // the ID is unique
 		return same
 	case b.answer == nil && file != nil && file.Names(members):
 		return same
