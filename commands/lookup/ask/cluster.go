@@ -42,8 +42,9 @@ type Cluster struct {
 	IsFromVariable bool // a variable has chosen the cluster
 	// IsDefault means that the cluster is any etcd at the default URLs. Conf has the peer URLs, which come first.
 	IsDefault bool
-	// Skipped is why this machine's file isn't used, or nil. It is the error if nothing answers, and a note otherwise.
-	Skipped error
+	// Skipped is why this machine's file isn't used, or nil. It is the error if nothing answers.
+	Skipped     error
+	SkippedNote prose.Text // says so if something answers
 
 	isAtClientURL bool // see useDefaultClientURL
 }
@@ -84,10 +85,10 @@ func (c *Cluster) useDefaultClientURL(ctx context.Context) bool {
 	return true
 }
 
-// noteSkipped prints Skipped once, after the cluster has answered.
+// noteSkipped prints SkippedNote once, after the cluster has answered.
 func (c *Cluster) noteSkipped() {
 	if c.Skipped != nil {
-		c.Notef("the etcd that answers may be another one: %s", console.WithHint(c.Skipped))
+		c.Notef("%s", c.SkippedNote)
 		c.Skipped = nil
 	}
 }
