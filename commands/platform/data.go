@@ -33,16 +33,14 @@ func (e *Etcd) MayBeOtherMembers() bool {
 }
 
 // HasData reports whether this user sees a member in the data directory.
-func (e *Etcd) HasData() bool { return e.DataDir() != "" && e.statData() == nil }
+func (e *Etcd) HasData() bool {
+	return e.DataDir() != "" && datadir.Exists(filepath.Join(e.DataDir(), datadir.MemberDir))
+}
 
 // LacksData reports whether the data directory is known, and has no member.
 func (e *Etcd) LacksData() bool {
-	return e.DataDir() != "" && !e.HasData() && !errors.Is(e.statData(), fs.ErrPermission)
-}
-
-func (e *Etcd) statData() error {
 	_, err := os.Stat(filepath.Join(e.DataDir(), datadir.MemberDir))
-	return err
+	return e.DataDir() != "" && err != nil && !errors.Is(err, fs.ErrPermission)
 }
 
 // WrongOwner names a file of the member that belongs to root although its data directory is another user's, and says how

@@ -44,7 +44,7 @@ type Cluster struct {
 	IsDefault bool
 	// Skipped is why this machine's file isn't used, or nil. It is the error if nothing answers.
 	Skipped     error
-	SkippedNote prose.Text // says so if something answers
+	SkippedNote prose.Text // says so if something answers; "" = the error with its hint
 
 	isAtClientURL bool // see useDefaultClientURL
 }
@@ -88,7 +88,7 @@ func (c *Cluster) useDefaultClientURL(ctx context.Context) bool {
 // noteSkipped prints SkippedNote once, after the cluster has answered.
 func (c *Cluster) noteSkipped() {
 	if c.Skipped != nil {
-		c.Notef("%s", c.SkippedNote)
+		c.Notef("%s", cmp.Or(c.SkippedNote, console.WithHint(c.Skipped)))
 		c.Skipped = nil
 	}
 }
