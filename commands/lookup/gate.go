@@ -46,29 +46,39 @@ func (t *Target) gate(ctx context.Context, q ask.Question, answer *ask.Members) 
 		return answer, nil
 	}
 
-	err := t.checkOwnMember(answer)
+	answer = t.withHiddenLists(ctx, q, answer)
+	verdict, err := health.Judge(answer.Evidence), t.checkOwnMember(answer)
 	if t.purpose > Check {
-		answer = t.withHiddenLists(ctx, q, answer)
-		verdict := health.Judge(answer.Evidence)
 		err = cmp.Or(t.checkIdentity(ctx, answer), checkStray(answer, verdict), err, t.checkSplit(ctx, answer, verdict), t.checkEmpty(ctx, answer, verdict))
+	} else if slices.ContainsFunc(answer.Foreign, claimsWithoutQuorum) { // the verdict reports the other stray members
+		err = cmp.Or(err, checkStray(answer, verdict))
 	}
 	if err != nil {
-		return nil, prose.AlsoWrap(t.withTLSHint(err, answer), ErrRefused)
+		return nil, t.refusal(err, answer)
 	}
 	t.passed = answer.ClusterID
 	return answer, nil
 }
 
-// withTLSHint completes the hint of a refusal, if the target has brought the TLS files. --endpoints alone would lack them.
-func (t *Target) withTLSHint(refusal error, answer *ask.Members) error {
+// claimsWithoutQuorum reports whether a cluster with keys lists our only member, but can't confirm that list.
+func claimsWithoutQuorum(other member.Foreign) bool {
+	return other.Revision > member.EmptyRevision && !other.NeedsUser && !other.ListsMember
+}
+
+// refusal completes an error of the gate. If the target has brought the TLS files, the --endpoints in the hint needs them too.
+func (t *Target) refusal(err error, answer *ask.Members) error {
 	var flags []string
 	for _, flag := range (plan.Etcdctl{Files: answer.TLSFiles}).TLSFlags(answer.Evidence.Members) {
 		flags = append(flags, "--"+flag.Name, flag.Value)
 	}
-	if failure, ok := errors.AsType[*console.Failure](refusal); ok && len(flags) > 0 && (t.isLocal || t.agent != nil) {
+	failure, isFailure := errors.AsType[*console.Failure](err)
+	if isFailure && len(flags) > 0 && (t.isLocal || t.agent != nil) {
 		failure.Hint += prose.F("; beside --endpoints, add `%s`", console.Quote(flags...))
 	}
-	return refusal
+	if isFailure && t.purpose == Check { // it may pass later
+		failure.Code = console.ExitNoCluster
+	}
+	return prose.AlsoWrap(err, ErrRefused)
 }
 
 // nameInAdvice makes the commands in the advice name the target with a flag, if the gate might refuse them otherwise.
@@ -125,12 +135,9 @@ func (t *Target) checkOwnMember(answer *ask.Members) error {
 		return nil
 	}
 
-	code, m := console.ExitUsage, preferred(answer)
-	if t.purpose == Check { // it may pass later
-		code = console.ExitNoCluster
-	}
-	return console.Fail(code, fmt.Errorf("%s runs alone, and may not be the cluster of the member in %s", m.Name, owner),
-		prose.F("see `etcdops members`; if you mean %s, add `%s`", m.Name, endpointsFlag(m.AnsweredAt)))
+	m := preferred(answer)
+	return console.UsageError(prose.F("see `etcdops members`; if you mean that etcd, add `%s`", endpointsFlag(m.AnsweredAt)),
+		"the member %s runs alone, and may not be the cluster that belongs to %s", m.Name, owner)
 }
 
 // checkStray refuses a stray member that nobody has chosen, and the cluster that lists it if the settings lead to that

@@ -106,7 +106,11 @@ func (c *Cluster) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 
 	defer c.Await(q.activity())()
-	answer := &Members{Members: collectMembers(ctx, r, inspector, q), Through: c.describe(r.UsedSource()), Search: r}
+	direct := maintenance.Direct{Access: inspector.Access, List: r.List()}
+	answer := &Members{
+		Members: collectMembers(ctx, r, inspector, q), Through: c.describe(r.UsedSource()), Search: r, Caller: direct,
+		Guard: c.Guard(), File: c.File, Platform: c.described().Platform, // also if the file's member has been removed
+	}
 	isEmptyStray := func(m health.Row) bool {
 		return m.OtherClusterID == r.Stray.ClusterID && m.OtherClusterRevision == member.EmptyRevision
 	}
@@ -114,14 +118,10 @@ func (c *Cluster) Members(ctx context.Context, q Question) (*Members, error) {
 		answer.Stray = r.Stray
 	}
 	answer.TLS, answer.TLSFiles = inspector.Settings, new(inspector.Settings.Files())
-	answer.Guard, answer.File = c.Guard(), c.File
-	direct := maintenance.Direct{Access: inspector.Access, List: r.List()}
-	answer.Caller = direct
 	if answering := answer.Evidence.Members.Answering(); len(answering) > 0 {
 		answer.ServerName = cmp.Or(answer.TLS["tls-server-name"], direct.ServerName(answering[0].ClientURL()))
 	}
 
-	answer.Platform = c.described().Platform // also if its member has been removed
 	if c.described().IsMember() {
 		answer.EtcdConfig = c.File.ConfigFile
 	}
