@@ -52,7 +52,7 @@ Examples:
 }
 
 func runProxyClients(ctx context.Context, env *Env, c *cli.Context, programs *clients.Programs) error {
-	l, err := clients.Listen(ctx, env.finder(), c, traffic.Filter{})
+	l, err := clients.Listen(ctx, env.finder(), c, traffic.Filter{PreferPut: true})
 	if err != nil {
 		return err
 	}

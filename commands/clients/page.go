@@ -18,7 +18,8 @@ const (
 	screenRows       = 14        // the maximum number of rows on a terminal
 	screenLines      = 23        // the maximum number of lines, so that the verdict stays on the screen with the prompt
 	maxLenInSentence = 50        // the maximum length of a prefix in the verdict
-	notableData      = 100_000   // bytes per second
+	notableData      = 100_000   // bytes per second of responses
+	notablePuts      = 1_000     // bytes per second, which fill etcd's default quota within a month
 	notableResponse  = 1_000_000 // bytes
 )
 
@@ -171,9 +172,18 @@ func (r *Report) verdict() []string {
 	}
 	lines := []string{text}
 
+	// Large values fill the database, however few the requests are.
+	if top := slices.MaxFunc(rows, func(a, b Row) int { return cmp.Compare(a.PutBytes, b.PutBytes) }); r.rate(r.PutBytes) >= notablePuts {
+		preposition := "from"
+		if r.Keys != nil {
+			preposition = "for"
+		}
+		lines = append(lines, fmt.Sprintf("%s/s of puts, %s of it %s %s.", r.data(r.PutBytes), share(top.PutBytes, r.PutBytes), preposition, top.subject()))
+	}
+
 	// Large responses take a member's memory, however few the requests are.
 	if top := slices.MaxFunc(rows, func(a, b Row) int { return cmp.Compare(a.ResponseBytes, b.ResponseBytes) }); r.rate(top.ResponseBytes) >= notableData {
-		lines = append(lines, fmt.Sprintf("%s/s of responses, %s of it for %s.", r.data(r.ResponseBytes), share(top.ResponseBytes, r.ResponseBytes), cmp.Or(cut(top.Prefix, maxLenInSentence), top.inSentence())))
+		lines = append(lines, fmt.Sprintf("%s/s of responses, %s of it for %s.", r.data(r.ResponseBytes), share(top.ResponseBytes, r.ResponseBytes), top.subject()))
 	}
 	if l := &r.Largest; l.Bytes >= notableResponse {
 		call := strings.TrimSuffix(l.Call+" "+cut(l.Keys, maxLenInSentence), " -")
@@ -181,6 +191,9 @@ func (r *Report) verdict() []string {
 	}
 	return lines
 }
+
+// subject returns the row's prefix or client, as a sentence names it.
+func (r *Row) subject() string { return cmp.Or(cut(r.Prefix, maxLenInSentence), r.inSentence()) }
 
 func share(part, all int64) string {
 	return fmt.Sprintf("%.0f %%", 100*float64(part)/float64(max(all, 1)))

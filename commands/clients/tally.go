@@ -16,7 +16,7 @@ const (
 	maxUses     = 100_000 // the limit for the uses of all rows together
 	maxChildren = 5_000   // the limit for the rows below one directory
 	// If a directory has more rows below it than maxRowsPerDir, their names are probably IDs. The report only keeps the
-	// rows with more than 1 % of the directory's requests, and merges the others into the directory's row.
+	// rows with more than 1 % of the directory's requests or PutBytes, and merges the others into the directory's row.
 	maxRowsPerDir = 200
 	maxNames      = 4 // the limit for the APIs of a row, and for its certificates
 
@@ -67,6 +67,7 @@ type Counts struct {
 	Connections   int64 `json:"connections"`
 	RequestBytes  int64 `json:"request_bytes"`
 	ResponseBytes int64 `json:"response_bytes"`
+	PutBytes      int64 `json:"put_bytes"` // the part of RequestBytes in requests that have stored a value
 }
 
 func (c *Counts) add(o *Counts) {
@@ -77,6 +78,7 @@ func (c *Counts) add(o *Counts) {
 	c.Connections += o.Connections
 	c.RequestBytes += o.RequestBytes
 	c.ResponseBytes += o.ResponseBytes
+	c.PutBytes += o.PutBytes
 }
 
 // Add counts a record.
@@ -127,6 +129,7 @@ func (t *Tally) countsOf(r *traffic.Record) Counts {
 
 	c := Counts{Requests: 1, Writes: oneIf(r.Write), Failed: oneIf(r.Failed), RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes}
 	if r.Stream == 0 {
+		c.PutBytes = r.RequestBytes * oneIf(hasPut(r))
 		return c
 	}
 
@@ -140,6 +143,11 @@ func (t *Tally) countsOf(r *traffic.Record) Counts {
 	c.RequestBytes -= before.RequestBytes
 	c.ResponseBytes -= before.ResponseBytes
 	return c
+}
+
+// hasPut reports whether a request is known to have stored a value. A Put has, even if its key is unknown.
+func hasPut(r *traffic.Record) bool {
+	return r.Change&traffic.Put != 0 || (r.Call == "Put" && !r.Failed)
 }
 
 // addUnread remembers a client whose keys are unknown.
@@ -262,15 +270,18 @@ func (t *Tally) parentOf(with string) string {
 // fold shortens the report by merging rows. The ended processes of a program get one row, and the small rows below a
 // directory with more than maxRowsPerDir go into the directory's row.
 func (t *Tally) fold() {
-	requests := map[string]int64{} // the total of each directory
+	// These are the totals of each directory.
+	requests := map[string]int64{}
+	putBytes := map[string]int64{}
 	for name, r := range t.rows {
 		requests[t.dirOf(name)] += r.Requests
+		putBytes[t.dirOf(name)] += r.PutBytes
 	}
 
 	for _, name := range slices.Collect(maps.Keys(t.rows)) {
 		from, into := t.rows[name], name
 		var client *Client
-		if dir := t.dirOf(name); t.dirs[dir] > maxRowsPerDir && 100*from.Requests <= requests[dir] {
+		if dir := t.dirOf(name); t.dirs[dir] > maxRowsPerDir && 100*from.Requests <= requests[dir] && 100*from.PutBytes <= putBytes[dir] {
 			into = dir
 		} else if !t.ByKey {
 			client = cmp.Or(t.Programs.ended(from.client), from.client)

@@ -62,7 +62,7 @@ func TestTallyIsBounded(t *testing.T) {
 				t.Errorf("with a million keys, the tally would have %d bytes", used)
 			}
 			report := tally.Report(time.Now(), time.Second)
-			if want := (Counts{Requests: keys + busy, Writes: keys, RequestBytes: 3 * keys}); report.Counts != want {
+			if want := (Counts{Requests: keys + busy, Writes: keys, RequestBytes: 3 * keys, PutBytes: 3 * keys}); report.Counts != want {
 				t.Errorf("got %+v, want %+v", report.Counts, want)
 			}
 			if top := rowsOf(report)[:2]; !slices.Contains(top, c.want) {
@@ -162,6 +162,43 @@ func TestLoadOnStreams(t *testing.T) {
 		r := tally.Report(time.Now(), time.Second)
 		if verdict := strings.Join(r.verdict(), " "); r.Counts != c.want || !strings.Contains(verdict, c.verdict) {
 			t.Errorf("%s: got %+v and %q", name, r.Counts, verdict)
+		}
+	}
+}
+
+// Beside a client with many small puts, another one sends a single large request.
+func TestWhoPutsTheMost(t *testing.T) {
+	const small, large = "2.0 kB/s of puts, 100 % of it from ::1.", "200 kB/s of puts, 99 % of it from ::2."
+	for name, c := range map[string]struct {
+		record traffic.Record
+		byKey  bool
+		want   string
+	}{
+		"a put":                     {record: traffic.Record{Call: "Put", Write: true, Change: traffic.Put}, want: large},
+		"a put with an unknown key": {record: traffic.Record{Call: "Put", Write: true, Unread: true}, want: large},
+		"a Txn that puts":           {record: traffic.Record{Call: "Txn", Write: true, Change: traffic.Put}, want: large},
+		"a Txn that does nothing":   {record: traffic.Record{Call: "Txn", Write: true}, want: small},
+		"a Txn that deletes":        {record: traffic.Record{Call: "Txn", Write: true, Change: traffic.Delete}, want: small},
+		"a failed put":              {record: traffic.Record{Call: "Put", Write: true, Failed: true}, want: small},
+		"a read":                    {record: traffic.Record{Call: "Range"}, want: small},
+		"a watch":                   {record: traffic.Record{Call: "Watch", Stream: 1}, want: small},
+		"a rare prefix among many": {
+			record: traffic.Record{Call: "Put", Write: true, Change: traffic.Put, Key: []byte("/app/reports/1")},
+			byKey:  true, want: "200 kB/s of puts, 99 % of it for /app/reports/.",
+		},
+	} {
+		tally := Tally{Programs: NewPrograms(t.TempDir()), ByKey: c.byKey}
+		for i := range 400 {
+			tally.Add(&traffic.Record{Peer: remote("::1"), Call: "Put", Write: true, Change: traffic.Put, Key: fmt.Appendf(nil, "/app/%d/", i), RequestBytes: 5})
+		}
+		c.record.Peer = remote("::2")
+		c.record.RequestBytes = 198_000
+		tally.Add(&c.record)
+		if got := tally.Report(time.Now(), time.Second).verdict()[1:]; !slices.Equal(got, []string{c.want}) {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+		if got := tally.Report(time.Now(), time.Hour).verdict()[1:]; len(got) > 0 {
+			t.Errorf("%s: got %q for the same bytes in an hour", name, got)
 		}
 	}
 }

@@ -93,6 +93,9 @@ type Filter struct {
 	Writes bool          `json:"writes"` // the request may change something; with Prefix, it may change a selected key
 	Failed bool          `json:"failed"`
 	Slower time.Duration `json:"slower"` // excludes lasting requests, unless it is 0
+
+	// PreferPut selects no other requests, but reports a Txn with a key that it has put, instead of its first key.
+	PreferPut bool `json:"prefer_put,omitempty"`
 }
 
 // apply reports whether the filter selects a request, and sets the record's key. A request whose keys are
@@ -124,14 +127,17 @@ func (f *Filter) apply(r *Request, record *Record) bool {
 	return true
 }
 
-// choose returns the request's first key, or nil. With a prefix, it returns the most telling of the selected keys:
-// one that was changed, and if possible the prefix itself, because /jobs/7 also selects /jobs/71.
+// choose returns the request's first key, or nil. With a prefix or PreferPut, it returns the most telling of the
+// selected keys: one that was changed, and if possible the prefix itself, because /jobs/7 also selects /jobs/71.
 func (f *Filter) choose(r *Request) (best *key) {
 	bestRank := -1
 	for i := range r.Keys.list {
 		key, rank := &r.Keys.list[i], 0
-		if len(f.Prefix) == 0 {
+		if len(f.Prefix) == 0 && !f.PreferPut {
 			return key
+		}
+		if f.PreferPut && r.changeOf(key)&Put != 0 {
+			rank += 4
 		}
 		if r.changeOf(key) != 0 {
 			rank += 2
