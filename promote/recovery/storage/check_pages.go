@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"encoding/binary"
 	"unsafe"
 
 	bolt "go.etcd.io/bbolt"
@@ -15,6 +16,35 @@ func checkPages(tx *bolt.Tx) error {
 		return errUnreadable
 	}
 	return nil
+}
+
+// treeSize returns the bytes in a bucket's pages. It is an error if they form a loop, which a cursor would never leave, and
+// which bbolt's own functions only find by ending the process. Other damage causes a panic: see catchDamage.
+func treeSize(bucket *bolt.Bucket) (size int64, _ error) {
+	if bucket.Root() == 0 { // see checkInlineBucket
+		return 0, nil
+	}
+	info := bucket.Tx().DB().Info()
+	file, pageSize := unsafe.Slice((*byte)(unsafe.Add(nil, info.Data)), bucket.Tx().Size()), int64(info.PageSize)
+
+	// The layout is that of Page and branchPageElement in bbolt's internal/common/page.go.
+	const flagsAt, countAt, overflowAt, firstChildAt, childSize, leafFlag = 8, 10, 12, 24, 16, 2
+	order := binary.NativeEndian
+	for todo := []uint64{uint64(bucket.Root())}; len(todo) > 0; {
+		page := file[int64(todo[len(todo)-1])*pageSize:]
+		todo = todo[:len(todo)-1]
+		count, isLeaf := int(order.Uint16(page[countAt:])), order.Uint16(page[flagsAt:]) == leafFlag
+		mayBeEmpty := isLeaf && size == 0 // only the root
+
+		size += (1 + int64(order.Uint32(page[overflowAt:]))) * pageSize
+		if size+int64(len(todo))*pageSize > int64(len(file)) || (count == 0 && !mayBeEmpty) {
+			return 0, errUnreadable
+		}
+		for n := 0; n < count && !isLeaf; n++ {
+			todo = append(todo, order.Uint64(page[firstChildAt+n*childSize:]))
+		}
+	}
+	return size, nil
 }
 
 // checkInlineBucket checks a small bucket that is stored in its parent's page, which bbolt's check skips. Unless that is

@@ -1,5 +1,6 @@
 // Package storage reads and changes the files of a stopped member, with etcd's own libraries. Their formats are the
-// same from etcd 3.4 on. Call [Paths.Lock], and then [Read]. For a snapshot file, call [VerifySnapshot].
+// same from etcd 3.4 on. Call [Paths.Lock], and then [Read]. For a snapshot file, call [VerifySnapshot], and
+// [OpenKeyspace] for its keys.
 //
 // The package follows links as etcd does, so the process must run as the owner of the data.
 package storage

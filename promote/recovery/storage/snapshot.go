@@ -7,21 +7,13 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"maps"
 	"os"
-	"runtime/debug"
 	"slices"
-	"time"
 
 	bolt "go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
-	"go.etcd.io/etcd/api/v3/mvccpb"
-	"go.etcd.io/etcd/server/v3/storage/mvcc"
 	"go.etcd.io/etcd/server/v3/storage/schema"
-	"golang.org/x/sys/unix"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"etcdops/discover/member"
 )
@@ -104,19 +96,13 @@ func (s *Snapshot) read(tx *bolt.Tx, size int64) error {
 	if err := checkPages(tx); err != nil { // a cursor may never leave a damaged tree
 		return err
 	}
-	db := new(database)
-	if err := db.readSnapshot(tx); err != nil {
+	db, err := s.describe(tx, size)
+	if err != nil {
 		return err
 	}
 
-	*s = Snapshot{Revision: db.revision, Size: size, Version: cmp.Or(db.format, db.version), Alarms: db.alarms}
-	s.Auth = bytes.Equal(readBucket(tx, schema.Auth)[string(schema.AuthEnabledKeyName)], []byte{1})
-	for _, id := range slices.Sorted(maps.Keys(db.members)) {
-		s.Members = append(s.Members, memberOf(0, id, db.members[id]))
-	}
-
 	counter := keyCounter{compaction: db.compaction, seen: map[string]bool{}}
-	err := tx.ForEach(func(name []byte, bucket *bolt.Bucket) error {
+	err = tx.ForEach(func(name []byte, bucket *bolt.Bucket) error {
 		if bytes.Equal(name, schema.Key.Name()) {
 			return walkBackwards(bucket, counter.add)
 		}
@@ -124,6 +110,21 @@ func (s *Snapshot) read(tx *bolt.Tx, size int64) error {
 	})
 	s.Keys = counter.keys
 	return err
+}
+
+// describe sets all fields but Keys. The result is never nil.
+func (s *Snapshot) describe(tx *bolt.Tx, size int64) (*database, error) {
+	db := new(database)
+	if err := db.readSnapshot(tx); err != nil {
+		return db, err
+	}
+
+	*s = Snapshot{Revision: db.revision, Size: size, Version: cmp.Or(db.format, db.version), Alarms: db.alarms}
+	s.Auth = bytes.Equal(readBucket(tx, schema.Auth)[string(schema.AuthEnabledKeyName)], []byte{1})
+	for _, id := range slices.Sorted(maps.Keys(db.members)) {
+		s.Members = append(s.Members, memberOf(0, id, db.members[id]))
+	}
+	return db, nil
 }
 
 // HeadSize is how many bytes MayBeDatabase needs: bbolt's first two pages, at their largest.
@@ -154,47 +155,6 @@ func (db *database) readSnapshot(tx *bolt.Tx) error {
 	return errUnreadable
 }
 
-// viewSnapshot calls read in a transaction. bbolt reports most damage with a panic, which becomes a DamagedError.
-func viewSnapshot(file *os.File, read func(tx *bolt.Tx, size int64) error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if recover() != nil {
-			err = errUnreadable
-		}
-	}()
-
-	info, err := file.Stat()
-	if err != nil {
-		return err
-	}
-	if info.Size() == 0 {
-		return DamagedError("is empty")
-	}
-
-	// bbolt closes the file that it gets. This process may no longer be allowed to open the path.
-	duplicate := func(string, int, os.FileMode) (*os.File, error) {
-		fd, err := unix.FcntlInt(file.Fd(), unix.F_DUPFD_CLOEXEC, 0)
-		return os.NewFile(uintptr(fd), file.Name()), err
-	}
-	bolted, err := bolt.Open(file.Name(), 0, &bolt.Options{ReadOnly: true, Timeout: time.Second, OpenFile: duplicate})
-	switch {
-	case errors.Is(err, bolterrors.ErrTimeout):
-		return ErrInUse
-	case errors.As(err, new(unix.Errno)):
-		return err
-	case err != nil:
-		return ErrNoSnapshot
-	}
-	defer bolted.Close()
-
-	return bolted.View(func(tx *bolt.Tx) error {
-		if tx.Size() > info.Size() {
-			return DamagedError(fmt.Sprintf("is cut short: it has %d of at least %d bytes", info.Size(), tx.Size()))
-		}
-		return read(tx, info.Size())
-	})
-}
-
 // keyCounter counts the keys that exist, from the records of their history, the newest first. A set of all keys would
 // grow with the file, so it only remembers those that an unfinished compaction has yet to reach.
 type keyCounter struct {
@@ -203,36 +163,24 @@ type keyCounter struct {
 	keys       int64
 }
 
-var keyValue = new(mvccpb.KeyValue).ProtoReflect().Descriptor()
-
 func (c *keyCounter) add(key, value []byte) (isValid bool) {
-	const nameField, versionField = 1, 4
-	var name []byte
-	var version uint64
-	isValid = walkFields(value, keyValue, func(number protowire.Number, content []byte) {
-		switch number {
-		case nameField:
-			name = content
-		case versionField:
-			version, _ = protowire.ConsumeVarint(content)
-		}
-	})
-	revision, isDeletion := mvcc.BytesToRev(key).Main, mvcc.IsTombstone(key)
+	var r Record
+	isValid = r.decode(key, value)
 
 	switch {
-	case len(name) == 0: // see raiseRevision
-	case revision > c.compaction.scheduled && isDeletion: // the history is complete here, so each creation and deletion counts
+	case len(r.Key) == 0: // see raiseRevision
+	case r.Revision > c.compaction.scheduled && r.IsDeletion: // the history is complete here, so each creation and deletion counts
 		c.keys--
-	case revision > c.compaction.scheduled:
-		if version == 1 {
+	case r.Revision > c.compaction.scheduled:
+		if r.Version == 1 {
 			c.keys++
 		}
-	case !c.seen[string(name)]: // this is the key's state at the time of the compaction
-		if !isDeletion {
+	case !c.seen[string(r.Key)]: // this is the key's state at the time of the compaction
+		if !r.IsDeletion {
 			c.keys++
 		}
-		if revision > c.compaction.finished { // the key may still have older records
-			c.seen[string(name)] = true
+		if r.Revision > c.compaction.finished { // the key may still have older records
+			c.seen[string(r.Key)] = true
 		}
 	}
 	return isValid
