@@ -1,6 +1,6 @@
 // Package clients turns the records of package traffic into the output of "proxy clients" and "proxy requests".
 // Start with [Listen]. [NewPrograms] finds the programs on this machine. A [Tally] adds the records up, and a [Log] prints each one.
-// All texts from clients pass through escape.
+// All texts from clients pass through quote.Key.
 package clients
 
 import (
@@ -8,6 +8,7 @@ import (
 	"net"
 	"strconv"
 
+	"etcdops/discover/quote"
 	"etcdops/proxy/socket"
 )
 
@@ -32,7 +33,7 @@ func remoteClient(peer *socket.Peer) *Client {
 	if err != nil {
 		return &Client{Name: "unix socket"}
 	}
-	return &Client{Name: escape(host), Address: escape(host)}
+	return &Client{Name: quote.Key(host), Address: quote.Key(host)}
 }
 
 // named returns a copy of a local client whose Name is built from its other fields.

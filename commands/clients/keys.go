@@ -3,19 +3,10 @@ package clients
 import (
 	"bytes"
 	"strconv"
-	"strings"
 
+	"etcdops/discover/quote"
 	"etcdops/proxy/traffic"
 )
-
-// escape returns a text in which backslashes, control characters and invalid UTF-8 are written as in Go: \\, \n, \x1b.
-func escape(text string) string {
-	if !strings.ContainsFunc(text, func(r rune) bool { return r < ' ' || r > '~' || r == '\\' }) {
-		return text
-	}
-	quoted := strconv.Quote(text)
-	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
-}
 
 // parseKey returns the key for a text in the form of the output.
 func parseKey(text string) (key []byte, err error) {
@@ -47,7 +38,7 @@ func isAllKeys(r *traffic.Record) bool { return string(r.Key) == zero && string(
 
 // describeKeys returns the key or the range of a request, and the number of its other keys.
 func describeKeys(r *traffic.Record) string {
-	text := escape(string(r.Key))
+	text := quote.Key(string(r.Key))
 	if len(r.Key) >= traffic.MaxKeyLen {
 		text += "…"
 	}
@@ -63,7 +54,7 @@ func describeKeys(r *traffic.Record) string {
 	case string(r.End) == zero:
 		text += " (and all after it)"
 	default:
-		text += " up to " + escape(string(r.End))
+		text += " up to " + quote.Key(string(r.End))
 	}
 
 	if r.Call == "DeleteRange" && r.Change == 0 && !r.Failed {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"etcdops/discover/quote"
 	"etcdops/proxy/traffic"
 )
 
@@ -18,13 +19,13 @@ func TestEscape(t *testing.T) {
 		"\u2028\U000e0001":   `\u2028\U000e0001`,
 		"\x9b\xff\xe9\x8d":   `\x9b\xff\xe9\x8d`,
 	} {
-		if back, err := parseKey(want); escape(key) != want || string(back) != key || err != nil {
-			t.Errorf("%q is escaped as %s, and %s is parsed as %q, %v", key, escape(key), want, back, err)
+		if back, err := parseKey(want); quote.Key(key) != want || string(back) != key || err != nil {
+			t.Errorf("%q is escaped as %s, and %s is parsed as %q, %v", key, quote.Key(key), want, back, err)
 		}
 	}
 	for n := range 1 << 16 {
 		key := string([]byte{byte(n >> 8), byte(n)})
-		if back, err := parseKey(escape(key)); string(back) != key || err != nil {
+		if back, err := parseKey(quote.Key(key)); string(back) != key || err != nil {
 			t.Fatalf("%q comes back as %q, %v", key, back, err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"etcdops/commands/console"
+	"etcdops/discover/quote"
 	"etcdops/proxy/traffic"
 )
 
@@ -117,25 +118,25 @@ func (l *Log) addRequest(r *traffic.Record) {
 		return
 	case l.Format == console.FormatJSON:
 		l.printJSON(Line{
-			Time: at, Client: *client, Certificate: escape(r.Certificate), API: escape(r.API), Call: escape(r.Call), Message: escape(r.Asks), Write: r.Write,
-			Key: escape(string(r.Key)), RangeEnd: escape(string(r.End)), Change: changes[r.Change], OtherKeys: r.Count,
-			Result: escape(r.Result), Failed: r.Failed, Seconds: r.Duration.Seconds(), Member: r.Member,
+			Time: at, Client: *client, Certificate: quote.Key(r.Certificate), API: quote.Key(r.API), Call: quote.Key(r.Call), Message: quote.Key(r.Asks), Write: r.Write,
+			Key: quote.Key(string(r.Key)), RangeEnd: quote.Key(string(r.End)), Change: changes[r.Change], OtherKeys: r.Count,
+			Result: quote.Key(r.Result), Failed: r.Failed, Seconds: r.Duration.Seconds(), Member: r.Member,
 			RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes,
 		})
 	default:
-		call, took := escape(r.Call), console.Latency(r.Duration)
+		call, took := quote.Key(r.Call), console.Latency(r.Duration)
 		if call == "Txn" && r.Change != 0 {
 			call += " " + changes[r.Change]
 		} else if call == "Watch" && r.Asks != "" {
-			call += " " + escape(r.Asks)
+			call += " " + quote.Key(r.Asks)
 		}
 		if r.Kind == traffic.Message {
 			took = "-"
 		}
 
-		cells := []string{at.Format("15:04:05.000"), client.Name, call, describeKeys(r), escape(r.Result), took, cmp.Or(escape(r.Member), "-")}
+		cells := []string{at.Format("15:04:05.000"), client.Name, call, describeKeys(r), quote.Key(r.Result), took, cmp.Or(quote.Key(r.Member), "-")}
 		if l.Format == console.FormatWide {
-			cells = append(cells, escape(r.API), humanize.Bytes(uint64(r.RequestBytes)), humanize.Bytes(uint64(r.ResponseBytes)), cmp.Or(escape(r.Certificate), "-"))
+			cells = append(cells, quote.Key(r.API), humanize.Bytes(uint64(r.RequestBytes)), humanize.Bytes(uint64(r.ResponseBytes)), cmp.Or(quote.Key(r.Certificate), "-"))
 		}
 		l.printCells(cells, r.Failed)
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"etcdops/commands/console"
+	"etcdops/discover/quote"
 	"etcdops/proxy/traffic"
 )
 
@@ -16,10 +17,10 @@ import (
 func (l *Log) noteUnread(r *traffic.Record, client *Client) {
 	name := client.inSentence()
 	if r.Certificate != "" {
-		name += " with the certificate " + escape(r.Certificate)
+		name += " with the certificate " + quote.Key(r.Certificate)
 	}
 	if l.markNoted("unread " + name) {
-		l.note(fmt.Sprintf("--key leaves out requests with %s, such as a %s from %s", unknownKeys, escape(r.Call), name))
+		l.note(fmt.Sprintf("--key leaves out requests with %s, such as a %s from %s", unknownKeys, quote.Key(r.Call), name))
 		l.await(client)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"etcdops/discover/datadir"
+	"etcdops/discover/quote"
 )
 
 var (
@@ -31,7 +32,7 @@ func (p *Programs) readOrigin(c *Client) {
 		}
 	}
 	if found := unitGroup.FindSubmatch(groups); found != nil && !loginUnit.Match(found[1]) {
-		c.Unit = escape(string(found[1]))
+		c.Unit = quote.Key(string(found[1]))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"etcdops/discover/datadir"
+	"etcdops/discover/quote"
 	"etcdops/proxy/socket"
 )
 
@@ -66,7 +67,7 @@ func (p *Programs) Client(peer *socket.Peer) *Client {
 
 	if peer.UID >= 0 {
 		if p.users[peer.UID] == "" {
-			p.users[peer.UID] = escape(datadir.UserName(peer.UID))
+			p.users[peer.UID] = quote.Key(datadir.UserName(peer.UID))
 		}
 		local := Client{UID: new(peer.UID), User: p.users[peer.UID], Program: p.name(pid)}
 		if local.Program != "" {
@@ -199,5 +200,5 @@ func (p *Programs) name(pid int) string {
 			name = whole
 		}
 	}
-	return escape(name[:min(len(name), maxNameLen)])
+	return quote.Key(name[:min(len(name), maxNameLen)])
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"etcdops/discover/quote"
 )
 
 // Report is the result of "proxy clients". It has either Clients or Keys.
@@ -95,7 +97,7 @@ func (t *Tally) Report(began time.Time, length time.Duration) *Report {
 			APIs: escapeAll(from.apis), Certificates: escapeAll(from.certificates),
 		}
 		if t.ByKey {
-			row.Prefix = escape(name)
+			row.Prefix = quote.Key(name)
 		} else {
 			row.Client = *from.client
 		}
@@ -125,7 +127,7 @@ func busier(a, b *Counts) int {
 func escapeAll(texts []string) []string {
 	list := []string{}
 	for _, text := range slices.Sorted(slices.Values(texts)) {
-		list = append(list, escape(text))
+		list = append(list, quote.Key(text))
 	}
 	return list
 }
@@ -146,9 +148,9 @@ func (t *Tally) calls(uses map[use]*Counts) []Call {
 }
 
 func (t *Tally) call(u use, counts *Counts) Call {
-	c := Call{Call: escape(u.call), Client: u.with, Requests: counts.Requests, Watches: counts.Watches, ResponseBytes: counts.ResponseBytes}
+	c := Call{Call: quote.Key(u.call), Client: u.with, Requests: counts.Requests, Watches: counts.Watches, ResponseBytes: counts.ResponseBytes}
 	if !t.ByKey {
-		c.Client, c.Prefix = "", escape(u.with)
+		c.Client, c.Prefix = "", quote.Key(u.with)
 	}
 	return c
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"etcdops/discover/quote"
 	"etcdops/proxy/traffic"
 )
 
@@ -185,7 +186,7 @@ func (t *Tally) count(r *traffic.Record, counts Counts) {
 		into.times.add(r.Duration)
 	}
 	if (r.Stream == 0 || r.Finite) && r.ResponseBytes > t.largest.Bytes {
-		t.largest = Largest{*client, escape(r.Call), describeKeys(r), r.ResponseBytes}
+		t.largest = Largest{*client, quote.Key(r.Call), describeKeys(r), r.ResponseBytes}
 	}
 
 	if r.Call != "" {

@@ -20,6 +20,15 @@ func Text(text string) string {
 	return replaceUnprintable(text, func(char string) string { return strings.Trim(strconv.Quote(char), `"`) })
 }
 
+// Key is like Text for one of etcd's keys, but also doubles backslashes, so that no two keys look the same.
+func Key(key string) string {
+	if !strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' || r == '\\' }) {
+		return key
+	}
+	quoted := strconv.Quote(key)
+	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
+}
+
 // JSON writes the characters that aren't printable, but that encoders leave as they are, as \u202e. The values
 // stay the same. It also works for lines of other text, and keeps their tabs and line breaks.
 func JSON(text string) string {
