@@ -103,7 +103,7 @@ func (env *Env) finder() lookup.Finder {
 	return lookup.Finder{Console: &env.Console, Machine: env.Machine}
 }
 
-// target returns the cluster of a command with lookup.LoginFlags and config.SourceFlags.
+// target returns the cluster of a command with clusterFlags.
 func (env *Env) target(ctx context.Context, c *cli.Context, purpose lookup.Purpose) (*lookup.Target, error) {
 	login, err := env.finder().Login(ctx, config.NewGiven(c, env.Getenv), c.String("user"), c.String("password-file"))
 	if err != nil {
@@ -135,8 +135,10 @@ func newApp(env *Env) *cli.App {
 		Commands: []*cli.Command{
 			newDemoCommand(env),
 			newProxyCommand(env),
+			newDuCommand(env),
 			newBackupCommand(env),
 			newDefragCommand(env),
+			newUndeleteCommand(env),
 			newMemberCommand(env),
 			newEtcdCommand(env),
 			newEtcdctlCommand(env),

@@ -134,7 +134,7 @@ var badInputs = map[string]badInput{
 	},
 	"unknown flag before the command": {
 		`proxy --dry-run start`, nil, console.ExitUsage,
-		"unknown flag --dry-run for etcdops proxy start", "--dry-run is a flag of etcdops proxy promote, etcdops proxy demote, etcdops defrag and etcdops member recover",
+		"unknown flag --dry-run for etcdops proxy start", "--dry-run is a flag of etcdops proxy promote, etcdops proxy demote, etcdops defrag, etcdops undelete and etcdops member recover",
 	},
 	"unknown flag behind an argument": {
 		`proxy start on --nonsense`, nil, console.ExitUsage,

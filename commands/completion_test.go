@@ -17,7 +17,7 @@ func TestComplete(t *testing.T) {
 		words string // | is the cursor
 		want  []string
 	}{
-		"commands":                {"|", []string{"demo", "proxy", "backup", "defrag", "member", "etcd", "etcdctl", "etcdutl", "version", "completion", "group", "start", "status", "members", "discover", "smoke-test", "clients", "requests", "promote", "demote", "accept-cluster", "help"}},
+		"commands":                {"|", []string{"demo", "proxy", "du", "backup", "defrag", "undelete", "member", "etcd", "etcdctl", "etcdutl", "version", "completion", "group", "start", "status", "members", "discover", "smoke-test", "clients", "requests", "promote", "demote", "accept-cluster", "help"}},
 		"topics":                  {"help no|", []string{"no-quorum"}},
 		"help for a command":      {"help pro|", []string{"proxy"}},
 		"behind a topic":          {"help no-quorum |", nil},

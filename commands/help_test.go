@@ -64,7 +64,7 @@ func TestHelp(t *testing.T) {
 // The shell's prompt needs the last of 24 rows.
 func TestHelpFitsATerminal(t *testing.T) {
 	env, _, _ := testEnv()
-	lines := []string{"--help", "proxy", "help trouble", "help database-full", "help restart", "help replace", "help upgrade", "help backup", "help exit-codes"}
+	lines := []string{"--help", "proxy", "help trouble", "help database-full", "help restart", "help replace", "help upgrade", "help backup", "help exit-codes", "du --help", "undelete --help"}
 	for _, command := range newApp(env).VisibleCommands() {
 		lines = append(lines, "help "+command.Name)
 		for _, sub := range command.Subcommands {

@@ -14,7 +14,7 @@ import (
 // Imports go one way, from commands down to the leaves. New packages must be added here.
 var mayImport = map[string]string{
 	"":                      "commands",
-	"commands":              "commands/agent commands/backup commands/builtin commands/clients commands/cmdline commands/config commands/console commands/control commands/defrag commands/demo commands/flagspec commands/logs commands/lookup commands/lookup/ask commands/lookup/etcdctl commands/lookup/local commands/memberrecover commands/memberstart commands/promotion commands/report commands/smoke discover/health discover/health/collect promote promote/etcd proxy/traffic",
+	"commands":              "commands/agent commands/backup commands/builtin commands/clients commands/cmdline commands/config commands/console commands/control commands/defrag commands/demo commands/flagspec commands/keys commands/logs commands/lookup commands/lookup/ask commands/lookup/etcdctl commands/lookup/local commands/memberrecover commands/memberstart commands/promotion commands/report commands/smoke discover/health discover/health/collect promote promote/etcd proxy/traffic",
 	"commands/agent":        "commands/config commands/console commands/control commands/maintenance commands/logs discover discover/health discover/health/collect discover/health/measure promote promote/cluster promote/etcd promote/preflight promote/recovery proxy proxy/admin proxy/policy proxy/ports proxy/traffic",
 	"commands/promotion":    "commands/agent commands/cmdline commands/config commands/console commands/control commands/lookup commands/lookup/ask commands/lookup/local discover/health discover/health/plan promote promote/cluster promote/etcd promote/preflight",
 	"commands/cmdline":      "commands/console docs commands/flagspec",
@@ -26,6 +26,7 @@ var mayImport = map[string]string{
 	"commands/defrag":       "commands/console commands/lookup commands/lookup/ask commands/lookup/local commands/maintenance discover/health discover/health/collect discover/health/plan",
 	"commands/demo":         "commands/config commands/console commands/control commands/lookup discover/health promote/etcd",
 	"commands/diagnosis":    "commands/lookup/ask discover/health promote proxy/admin",
+	"commands/keys":         "commands/backup commands/console commands/defrag commands/lookup commands/lookup/ask commands/maintenance discover/health promote/recovery/storage",
 	"commands/logs":         "commands/console",
 	"commands/memberstart":  "commands/agent commands/config commands/console discover promote promote/etcd promote/recovery/storage",
 	"commands/clients":      "commands/console commands/control commands/lookup commands/lookup/local promote proxy/socket proxy/traffic",

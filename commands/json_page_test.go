@@ -37,6 +37,8 @@ var valueSets = map[string][]string{
 	"source state":   {"discover", "SourceUsed"},
 	"defrag state":   {"commands/defrag", "StatePlanned"},
 	"defrag outcome": {"commands/defrag", "Pending"},
+	"undelete state": {"commands/keys", "StateListed"},
+	"key outcome":    {"commands/keys", "Missing"},
 	"test step":      {"commands/smoke", "Connect"},
 }
 

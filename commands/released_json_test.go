@@ -12,6 +12,7 @@ import (
 	"etcdops/commands/clients"
 	"etcdops/commands/control"
 	"etcdops/commands/defrag"
+	"etcdops/commands/keys"
 	"etcdops/commands/memberrecover"
 	"etcdops/commands/promotion"
 	"etcdops/commands/report"
@@ -25,6 +26,8 @@ var documents = map[string]reflect.Type{
 	"backup --check":          reflect.TypeFor[backup.Checked](),
 	"backup --check DIR":      reflect.TypeFor[backup.Listing](),
 	"defrag":                  reflect.TypeFor[defrag.Result](),
+	"du":                      reflect.TypeFor[keys.Usage](),
+	"undelete":                reflect.TypeFor[keys.Result](),
 	"member recover":          reflect.TypeFor[memberrecover.Result](),
 	"proxy accept-cluster":    reflect.TypeFor[control.AcceptAnswer](),
 	"proxy clients":           reflect.TypeFor[clients.Report](),

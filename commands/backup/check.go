@@ -86,7 +86,7 @@ func listAll(c *console.Console, paths []string, needsAge bool) (files []*Listed
 		switch _, remoteHint := remoteHints(path); {
 		case path == stdio && c.StdinTTY:
 			return nil, console.UsageError(prose.F("name a file, or add a pipe: `%s`", checkPipeline("zstd", "-dc", "FILE")), "standard input is a terminal")
-		case path == stdio || (err == nil && info.Mode().Type() == fs.ModeNamedPipe):
+		case IsPipe(path):
 			if needsAge {
 				return nil, console.UsageError("name a file or a directory, or leave --max-age out", "a pipe has no age")
 			}
@@ -161,16 +161,11 @@ func newestOfEachDirectory(files []*Listed, maxAge time.Duration) (chosen []*Lis
 
 // verify sets the verdict.
 func (f *Listed) verify(ctx context.Context, c *console.Console) {
-	verify := Verify
-	if f.isPipe {
-		verify = verifyPipe
-	}
-	file, snapshot, err := verify(ctx, c, f.File)
+	snapshot, err := ReadFile(ctx, c, f.File, storage.VerifySnapshot)
 
 	switch f.err = err; {
 	case err == nil:
 		f.Verdict, f.Snapshot = intact, *snapshot
-		_ = file.Close()
 	case errors.As(err, new(storage.DamagedError)):
 		f.Verdict, f.Problem = damaged, err.Error()
 	default:

@@ -1,4 +1,5 @@
 // Package backup is "etcdops backup": it saves a snapshot of a cluster, and checks snapshot files. Call [Run] or [Check].
+// Commands that look into a snapshot get theirs from [ReadCluster] or [ReadFile].
 //
 // source.go chooses the members, and keep.go decides what happens to the older backups, both without I/O. A backup is
 // downloaded into a draft, and then goes to a directory or a pipe. etcdutl.go protects "etcdops etcdutl snapshot" from
@@ -42,6 +43,11 @@ type Result struct {
 // Destination is where a backup goes. Call [Open] for one.
 type Destination interface {
 	io.Closer
+	receiver
+}
+
+// receiver takes a snapshot from a member.
+type receiver interface {
 	// create returns an empty draft. It may delete leftovers to make room for about size bytes.
 	create(size int64) (*draft, error)
 	// finish delivers a verified draft, and prints the result.
@@ -59,7 +65,8 @@ func Open(c *console.Console, path string, keep int) (Destination, error) {
 // run is one run of the command.
 type run struct {
 	*console.Console
-	to     Destination
+	to     receiver
+	read   Reader
 	format string
 	answer *ask.Members
 	direct maintenance.Direct
@@ -73,15 +80,21 @@ func Run(ctx context.Context, c *console.Console, target *lookup.Target, to Dest
 	if err != nil {
 		return err
 	}
+	r := &run{Console: c, to: to, read: storage.VerifySnapshot, format: format, answer: answer}
+	return r.withDamaged(r.saveCluster(ctx, target))
+}
+
+// saveCluster chooses the members, and saves one of them.
+func (r *run) saveCluster(ctx context.Context, target *lookup.Target) error {
+	answer := r.answer
 	sources, err := chooseSources(answer.Evidence, answer.ByPreference(answer.Here(ctx)), target.NamedMember(ctx, answer))
-	if _, isPipe := to.(*pipe); isPipe && err == nil {
+	if _, isPipe := r.to.(*pipe); isPipe && err == nil {
 		err = checkForPipe(doubtAbout(&sources[0], answer.Evidence, nil))
 	}
 	if err != nil {
 		return err
 	}
 
-	r := &run{Console: c, to: to, format: format, answer: answer}
 	if r.direct, err = target.Direct(ctx, answer); err != nil {
 		return err
 	}
@@ -94,7 +107,7 @@ func (r *run) saveOneOf(ctx context.Context, sources health.Rows) error {
 	err := r.save(ctx, from)
 	fault, isMembersFault := errors.AsType[*memberError](err)
 	if !isMembersFault {
-		return r.withDamaged(err)
+		return err
 	}
 
 	if errors.Is(fault, storage.ErrBadSource) {
@@ -179,7 +192,7 @@ func (r *run) verify(ctx context.Context, d *draft) (*storage.Snapshot, error) {
 	// The disk writes while the processor checks.
 	synced := make(chan error, 1)
 	go func() { synced <- d.sync() }()
-	snapshot, err := storage.VerifySnapshot(ctx, d.file)
+	snapshot, err := r.read(ctx, d.file)
 
 	switch syncErr := <-synced; {
 	case syncErr != nil:

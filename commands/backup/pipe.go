@@ -76,8 +76,14 @@ func (p *pipe) finish(ctx context.Context, verified *draft, result *Result, save
 	return p.ToStderr().Print(format, result, result.page("to standard output"))
 }
 
-// verifyPipe is like Verify for a pipe, or for "-". It returns a temporary file.
-func verifyPipe(ctx context.Context, c *console.Console, path string) (*os.File, *storage.Snapshot, error) {
+// IsPipe reports whether a path is a named pipe, or "-".
+func IsPipe(path string) bool {
+	info, err := os.Stat(path)
+	return path == stdio || (err == nil && info.Mode().Type() == fs.ModeNamedPipe)
+}
+
+// readPipe is like open for a path that IsPipe. It returns a temporary file.
+func readPipe(ctx context.Context, c *console.Console, path string, read Reader) (*os.File, *storage.Snapshot, error) {
 	d, err := newTemporary(c)
 	if err != nil {
 		return nil, nil, err
@@ -99,7 +105,7 @@ func verifyPipe(ctx context.Context, c *console.Console, path string) (*os.File,
 	}
 
 	defer c.Await("checking the file")()
-	return readOrClose(ctx, nameOfInput(path), d.file, storage.VerifySnapshot)
+	return readOrClose(ctx, nameOfInput(path), d.file, read)
 }
 
 // fill copies a snapshot into a draft. Of anything else, it only copies the beginning, which is enough to refuse it.

@@ -13,8 +13,8 @@ import (
 	"etcdops/promote/recovery/storage"
 )
 
-// reader is one of package storage's functions that check a file.
-type reader func(context.Context, *os.File) (*storage.Snapshot, error)
+// Reader checks or reads a snapshot, as storage.VerifySnapshot does. It returns the errors of that package.
+type Reader func(context.Context, *os.File) (*storage.Snapshot, error)
 
 // Verify returns an open snapshot file, if it is intact. Its errors have an exit code and a hint, and may wrap a storage.DamagedError.
 func Verify(ctx context.Context, c *console.Console, path string) (*os.File, *storage.Snapshot, error) {
@@ -28,8 +28,8 @@ func VerifyDatabase(ctx context.Context, c *console.Console, path string) (*os.F
 	return open(ctx, path, storage.ReadSnapshot)
 }
 
-// open is Verify with any reader.
-func open(ctx context.Context, path string, read reader) (*os.File, *storage.Snapshot, error) {
+// open is Verify with any Reader.
+func open(ctx context.Context, path string, read Reader) (*os.File, *storage.Snapshot, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		return nil, nil, console.UsageError("name one snapshot file", "%s isn't a regular file", path)
 	}
@@ -49,7 +49,7 @@ func nameOfInput(path string) string {
 	return path
 }
 
-func readOrClose(ctx context.Context, path string, file *os.File, read reader) (*os.File, *storage.Snapshot, error) {
+func readOrClose(ctx context.Context, path string, file *os.File, read Reader) (*os.File, *storage.Snapshot, error) {
 	snapshot, err := read(ctx, file)
 	if err != nil {
 		defer file.Close()

@@ -75,7 +75,13 @@ func describe(l *Line) Description {
 	case len(command.Subcommands) > 0:
 		d.Synopsis += " COMMAND"
 		for _, leaf := range leaves(command, "") {
-			d.Sections = addRow(d.Sections, leaf.Category, leaf.name, leaf.Usage)
+			switch leaf.name {
+			case "etcd": // these three share a row, so that the list fits on one screen
+				d.Sections = addRow(d.Sections, leaf.Category, "etcd|etcdctl|etcdutl", "etcd's own programs; etcdctl finds the cluster")
+			case "etcdctl", "etcdutl":
+			default:
+				d.Sections = addRow(d.Sections, leaf.Category, leaf.name, leaf.Usage)
+			}
 		}
 		d.Note = d.Synopsis + " --help shows a command's flags and examples."
 		if len(l.Path) == 1 {

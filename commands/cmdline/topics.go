@@ -24,6 +24,7 @@ var Topics = map[string]string{
 	"split":         markdownSection(docs.Trouble, "Split cluster"),
 	"load":          markdownSection(docs.Trouble, "Who loads my etcd?"),
 	"who-changed":   markdownSection(docs.Trouble, "Who changed this key?"),
+	"undelete":      markdownSection(docs.Trouble, "Deleted keys"),
 	"restart":       markdownSection(docs.Maintenance, "Restarting members"),
 	"upgrade":       markdownSection(docs.Maintenance, "Upgrading etcd"),
 	"backup":        markdownSection(docs.Maintenance, "Backups"),

@@ -9,10 +9,12 @@ import (
 // This file decides which members are worth defragmenting, without I/O. Whether that is safe is decided in
 // discover/health/plan/defrag.go.
 
+// MinGain is the free space, in bytes, below which a member is skipped unless its database is nearly full.
+const MinGain = 1_000_000
+
 const (
-	minGain        = 1_000_000 // bytes
-	minGainPercent = 10        // of the file
-	roomPercent    = 95        // of the quota; a larger file would raise the alarm again with the next writes
+	minGainPercent = 10 // of the file
+	roomPercent    = 95 // of the quota; a larger file would raise the alarm again with the next writes
 )
 
 // skip returns why a member isn't defragmented, or "".
@@ -27,7 +29,7 @@ func skip(v *health.Verdict, m *health.Row, compact bool) Outcome {
 		return ""
 	case compact && isCrowded: // "in use" includes the pages that are half empty
 		return ""
-	case free*100 < m.DBSize*minGainPercent, free < minGain && !isCrowded:
+	case free*100 < m.DBSize*minGainPercent, free < MinGain && !isCrowded:
 		return LittleGain
 	}
 	return ""

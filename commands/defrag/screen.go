@@ -26,7 +26,7 @@ func (r *run) showPlan() {
 		r.showMember(&m)
 	}
 	if crowded := r.cluster.With(health.NearlyFull); r.isIdle() && len(crowded) > 0 {
-		r.sayf("\nThe database of %s is nearly full. %s", crowded.Names("and"), r.howToMakeRoom())
+		r.sayf("\nThe database of %s is nearly full; run `etcdops du` to see why. %s", crowded.Names("and"), r.howToMakeRoom())
 	}
 	if len(r.pending()) == 0 {
 		return

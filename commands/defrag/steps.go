@@ -244,7 +244,7 @@ func (r *run) noRoom(full health.Rows) error {
 	case len(voters.Serving()) == 0:
 		hint = prose.F("run this command on a machine that reaches the client URL of %s", voters[0].Name)
 	case !r.Compact && !r.cluster.Members.HaveNoHistory():
-		hint = "to delete the history of all keys, run this command again with --compact"
+		hint = "run `etcdops du` to see what fills it; to delete the history of all keys, run this command again with --compact"
 	default:
 		hint = "delete keys, or raise the quota of all members; then run this command again, with --compact: see `etcdops help database-full`"
 	}

@@ -105,7 +105,7 @@ func (d Direct) open(ctx context.Context, r Request) (*session, error) {
 func (s *session) identify(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	if s.Operation == Snapshot { // it changes nothing, so the member may be behind a proxy
+	if s.Operation == Snapshot || s.Operation == Transact { // any member will do, so it may be behind a proxy
 		header, err := remote.Header(ctx, s.client)
 		return cmp.Or(err, remote.CheckMember(header, member.Member{ClusterID: s.ClusterID, ID: s.Member}))
 	}

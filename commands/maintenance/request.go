@@ -1,4 +1,5 @@
-// Package maintenance makes the calls of a defragmentation, a backup and the write probe of a check, each at one certain member.
+// Package maintenance makes the calls of a defragmentation, a backup, an undeletion and the write probe of a check, each at
+// one certain member.
 // Start with [Direct].
 //
 // Requests and answers are plain data, so that an agent can make the calls for a command that lacks its TLS files.
@@ -35,6 +36,7 @@ const (
 	RevokeLease Operation = "revoke_lease" // Lease
 	ReadLease   Operation = "read_lease"   // Lease
 	Snapshot    Operation = "snapshot"     // only for Direct.Snapshot
+	Transact    Operation = "transact"     // only for Direct.OpenKV
 )
 
 // Request is an operation for one member. It fails if another member answers at the URL.

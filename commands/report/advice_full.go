@@ -16,7 +16,7 @@ import (
 func (a *adviser) full(s plan.Step) words {
 	switch {
 	case s.Cause == health.NearlyFull:
-		return a.nearlyFull(s)
+		return a.withDu(a.nearlyFull(s))
 	case s.Action == health.Ask:
 		return say("To see the sizes and the command that makes room, log in:", a.members("--user", "root"))
 	case s.Action == health.Remove:
@@ -43,6 +43,9 @@ func (a *adviser) full(s plan.Step) words {
 		w = say(prose.F("Only %s can be reclaimed without deleting anything. The command below deletes the keys' history, defragments the members, and disarms the alarm. %s", free, a.afterCompaction()), a.defrag(s))
 	}
 
+	if s.Action == health.MakeRoom {
+		w = a.withDu(w)
+	}
 	if largest.DBQuota > 0 && s.Action == health.MakeRoom && s.Cause == health.Full {
 		w.text = prose.F("The quota is %s. %s", humanize.Bytes(uint64(largest.DBQuota)), w.text)
 	}
@@ -93,6 +96,12 @@ func (a *adviser) afterCompaction() prose.Text {
 	return prose.F("%s Unless something compacts the history regularly, also give each member %s, and restart them one at a time.", more, setting)
 }
 
+// withDu begins an advice with the command that shows whether it helps.
+func (a *adviser) withDu(w words) words {
+	w.text = prose.F("Run `%s` to see what fills the database. %s", a.asRoot("etcdops", "du"), w.text)
+	return w
+}
+
 // defrag returns the step's "etcdops defrag", for the same cluster.
 func (a *adviser) defrag(s plan.Step) string {
 	words := []string{"etcdops", "defrag"}
@@ -102,6 +111,11 @@ func (a *adviser) defrag(s plan.Step) string {
 	if s.Defrag.AllowDowntime {
 		words = append(words, "--allow-downtime")
 	}
+	return a.asRoot(words...)
+}
+
+// asRoot returns one of our commands that pass the gate and need the root role, for the same cluster.
+func (a *adviser) asRoot(words ...string) string {
 	if a.User != "" || slices.ContainsFunc(a.all, func(m health.Row) bool { return m.Auth }) {
 		words = append(words, "--user", cmp.Or(a.User, "root"))
 	}

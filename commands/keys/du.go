@@ -1,0 +1,190 @@
+package keys
+
+import (
+	"context"
+	"math"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"etcdops/commands/backup"
+	"etcdops/commands/console"
+	"etcdops/commands/defrag"
+	"etcdops/commands/lookup"
+	"etcdops/commands/lookup/ask"
+	"etcdops/discover/health"
+	"etcdops/discover/member"
+	"etcdops/discover/prose"
+	"etcdops/discover/remote"
+	"etcdops/promote/recovery/storage"
+)
+
+// The codes of the advice in Usage.
+const (
+	stepDefrag     = "defrag"
+	stepCompact    = "compact"
+	stepDeleteKeys = "delete_keys"
+)
+
+// du is one use of the command.
+type du struct {
+	*console.Console
+	Options
+	usage    *Usage
+	snapshot storage.Snapshot
+}
+
+// Du prints what fills a database. target is nil if the options name a snapshot.
+func Du(ctx context.Context, c *console.Console, target *lookup.Target, opts Options) (err error) {
+	d := &du{Console: c, Options: opts}
+	if target == nil {
+		_, err = backup.ReadFile(ctx, c, opts.Snapshot, d.read)
+	} else {
+		err = d.readCluster(ctx, target)
+	}
+	if err != nil {
+		return err
+	}
+
+	d.usage.Advice = []console.Advice{{Step: d.bestStep()}}
+	return c.Print(opts.Format, d.usage, d.page())
+}
+
+func (d *du) readCluster(ctx context.Context, target *lookup.Target) error {
+	answer, err := target.Members(ctx, ask.Question{Depth: health.DepthStatus})
+	if err != nil {
+		return err
+	}
+	saved, err := backup.ReadCluster(ctx, d.Console, target, answer, d.read)
+	if err == nil {
+		d.usage.ClusterID, d.usage.Member = saved.ClusterID, saved.Member
+	}
+	return err
+}
+
+// read is a backup.Reader. It leaves out the verification, which would take most of the time.
+func (d *du) read(ctx context.Context, file *os.File) (*storage.Snapshot, error) {
+	k, err := storage.OpenKeyspace(file)
+	if err != nil {
+		return nil, err
+	}
+	defer k.Close()
+	d.snapshot = k.Snapshot
+	d.usage, err = usageOf(ctx, k, d.Prefix)
+	return &d.snapshot, err
+}
+
+// bestStep returns the step that frees most. A compaction always frees a little more than a defragmentation alone, but it
+// can't be undone, so it must at least double the gain.
+func (d *du) bestStep() console.Step {
+	u, isFull := d.usage, slices.Contains(d.snapshot.Alarms, remote.AlarmNoSpace)
+	isWorthIt := func(gain int64) bool { return gain >= defrag.MinGain || isFull }
+	if kept := u.Size - u.compactGain; u.compactGain < min(kept, 2*u.Current) || !isWorthIt(u.compactGain) {
+		return console.Step{Code: stepDeleteKeys, Text: prose.F("Deleting the history and defragmenting frees at most %s. For more room, "+
+			"delete keys or raise the quota: see `etcdops help database-full`", size(u.compactGain))}
+	}
+
+	var flags []string
+	step := console.Step{Code: stepDefrag, Text: prose.F("To free up to %s, without deleting anything", size(u.defragGain))}
+	if 2*u.defragGain < u.compactGain || !isWorthIt(u.defragGain) {
+		step = console.Step{Code: stepCompact, Text: prose.F("To free up to %s, delete the history of all keys for good", size(u.compactGain))}
+		flags = append(flags, "--compact")
+	}
+
+	voters := slices.DeleteFunc(slices.Clone(d.snapshot.Members), func(m member.Member) bool { return m.IsLearner })
+	if len(voters) <= 2 && !isFull {
+		step.Text += " (clients may wait meanwhile, and leases may expire)"
+		flags = append(flags, "--allow-downtime")
+	}
+	if d.snapshot.Auth && !slices.Contains(d.Flags, "--user") && d.Getenv("ETCDCTL_USER") == "" {
+		flags = append(flags, "--user", "root")
+	}
+	step.Text += ":"
+	step.Commands = []string{d.command("defrag", flags...)}
+	return step
+}
+
+func (d *du) page() console.Page {
+	u := d.usage
+	page := console.Page{Verdict: d.verdict(), Advice: u.Advice}
+
+	// The tables get the lines that are left of a screen of 80x24, below the command and above the next prompt.
+	const screenWidth, screenLines, headingLines, minKeys, minPrefixes = 80, 22, 5, 3, 4
+	text := console.Wrap(console.JoinLines(page.Verdict, console.Escape(u.Advice[0].Text)), screenWidth)
+	for _, command := range u.Advice[0].Commands {
+		text = console.JoinLines(text, console.CommandLine(command, screenWidth))
+	}
+	lines := max(screenLines-headingLines-strings.Count(string(text)+"\n", "\n"), minKeys+minPrefixes)
+	if d.Format == console.FormatWide {
+		lines = math.MaxInt
+	}
+
+	rows := rowsOf(u.Prefixes, u.Selected, lines-minKeys)
+	page.Tables = []console.Table{d.prefixTable(rows), d.keyTable(u.LargestKeys[:min(len(u.LargestKeys), lines-len(rows))])}
+	return page
+}
+
+// verdict splits the file. All parts have the unit and the digits of the whole, and each ends where the next one begins,
+// so that the rounded figures add up too.
+func (d *du) verdict() console.Text {
+	u := d.usage
+	whole, unit := humanize.ComputeSI(float64(u.Size))
+	steps := math.Pow10(2 - int(math.Log10(whole))) // per unit, for three digits
+	round := func(bytes int64) float64 { return math.Round(float64(bytes) / float64(u.Size) * whole * steps) }
+	part := func(from, to int64) string { return humanize.Ftoa((round(to)-round(from))/steps) + " " + unit + "B" }
+
+	place := "in the snapshot"
+	if u.Member != "" {
+		place = "at " + u.Member
+	}
+	text := console.Textf("%s %s: %s of current keys, %s of history, %s of the rest.",
+		part(0, u.Size), place, part(0, u.Current), part(u.Current, u.bytes()), part(u.bytes(), u.Size))
+	text += console.Textf("\nOf the rest, %s is free space. Revision %d", part(u.Size-u.Free, u.Size), u.Revision)
+	if u.ClusterID != 0 {
+		text += console.Textf(" of cluster %s", u.ClusterID)
+	}
+	text += "."
+
+	switch under := u.Selected; {
+	case len(d.Prefix) == 0:
+		return text
+	case under.bytes() == 0:
+		return text + console.Textf("\nNeither the current keys nor the history have the prefix %s.", d.Prefix.short())
+	default:
+		return text + console.Textf("\nUnder %s: %s with %s, and %s of history.", d.Prefix.short(), console.Counted(under.Keys, "key"), size(under.Current), size(under.History))
+	}
+}
+
+func (d *du) prefixTable(rows []row) console.Table {
+	const barWidth = 15
+	var largest int64
+	for _, r := range rows {
+		largest = max(largest, r.bytes())
+	}
+	cells := func(bytes int64) int { return int((bytes*barWidth + largest/2) / largest) }
+
+	table := console.Table{Header: []string{"PREFIX", "KEYS", "CURRENT █", "HISTORY ░", " "}}
+	for _, r := range rows {
+		bar := strings.Repeat("█", cells(r.Current)) + strings.Repeat("░", cells(r.bytes())-cells(r.Current))
+		table.Add(r.label, humanize.Comma(r.Keys), size(r.Current), size(r.History), bar+" ")
+	}
+	table.AlignRight(1, 2, 3)
+	fitNames(&table, 0, d.StdoutWidth)
+	return table
+}
+
+func (d *du) keyTable(keys []LargeKey) console.Table {
+	table := console.Table{Header: []string{"LARGEST KEYS", "VERSIONS", "SIZE", " "}}
+	for _, k := range keys {
+		state := " "
+		if k.IsDeleted {
+			state = "deleted"
+		}
+		table.Add(k.Key, humanize.Comma(int64(k.Versions)), size(k.Size), state)
+	}
+	table.AlignRight(1, 2)
+	fitNames(&table, 0, d.StdoutWidth)
+	return table
+}

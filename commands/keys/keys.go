@@ -1,0 +1,87 @@
+// Package keys is "etcdops du" and "etcdops undelete". Call [Du] or [Undelete].
+//
+// Both read a snapshot, because only that shows the history without loading it into a member's memory. Values stay in the
+// mapped file, and are never printed. usage.go and deletions.go evaluate the records, prefixes.go groups keys for both
+// commands, and create.go has the only writes.
+package keys
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"etcdops/commands/console"
+	"etcdops/discover/quote"
+)
+
+// Options are the settings that both commands have.
+type Options struct {
+	Prefix   Name
+	Snapshot string // the path of a file or a pipe; "" = a new snapshot of the cluster
+	Format   string
+	// Flags are the words that have chosen the cluster and the user. The commands that we print repeat them.
+	Flags []string
+}
+
+// command returns one of our command lines, for the same cluster.
+func (o *Options) command(name string, words ...string) string {
+	return console.Quote(slices.Concat([]string{"etcdops", name}, words, o.Flags)...)
+}
+
+// Name is a key or a prefix. It is printed with escapes, also in JSON, because it may have any bytes.
+type Name []byte
+
+func (n Name) String() string { return quote.Key(string(n)) }
+
+// MarshalText implements encoding.TextMarshaler.
+func (n Name) MarshalText() ([]byte, error) { return []byte(n.String()), nil }
+
+// The widths of a name in a sentence, and of a table without a terminal. JSON has the whole names.
+const (
+	nameWidth = 70
+	pipeWidth = 300
+)
+
+// short returns the name for a sentence.
+func (n Name) short() string { return shorten(n.String(), nameWidth) }
+
+// shorten replaces the middle of a text with an ellipsis, unless it fits.
+func shorten(text string, width int) string {
+	if console.Width(text) <= width {
+		return text
+	}
+	runes := []rune(text)
+	for kept := min(len(runes), width) - 1; ; kept-- { // some characters take two columns
+		text = string(runes[:kept-kept/2]) + "…" + string(runes[len(runes)-kept/2:])
+		if console.Width(text) <= width {
+			return text
+		}
+	}
+}
+
+// fitNames shortens the names in one column, so that the table fits a terminal of this width. 0 means no terminal.
+func fitNames(table *console.Table, column, width int) {
+	const minWidth = 20
+	room := cmp.Or(width, pipeWidth)
+	for other := range table.Header {
+		if other != column {
+			room -= table.ColumnWidth(other) + len(console.Gap)
+		}
+	}
+	for _, row := range table.Rows {
+		row[column] = shorten(row[column], max(room, minWidth))
+	}
+}
+
+// commonPrefix returns the longest prefix of both names that ends with a slash, or "".
+func commonPrefix(a, b string) string {
+	length := 0
+	for length < min(len(a), len(b)) && a[length] == b[length] {
+		length++
+	}
+	return a[:strings.LastIndexByte(a[:length], '/')+1]
+}
+
+func size(bytes int64) string { return humanize.Bytes(uint64(bytes)) }
