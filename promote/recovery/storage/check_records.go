@@ -40,15 +40,15 @@ func (db *database) isValidRecord(bucket, key, value []byte) bool {
 
 	switch string(bucket) {
 	case schema.Lease.String():
-		return len(key) == numberSize && isValidMessage(value, new(leasepb.Lease))
+		return len(key) == numberSize && isValidMessage(value, new(leasepb.Lease).ProtoReflect().Descriptor())
 	case schema.Members.String(), schema.MembersRemoved.String():
 		_, err := types.IDFromString(string(key))
 		return err == nil
 	case schema.AuthUsers.String():
 		needsUTF8 := db.format != "" && db.format != "3.6" // earlier versions accept any bytes in the name of a role
-		return isValidMessage(value, new(authpb.User)) && (!needsUTF8 || proto.Unmarshal(value, new(authpb.User)) == nil)
+		return isValidMessage(value, new(authpb.User).ProtoReflect().Descriptor()) && (!needsUTF8 || proto.Unmarshal(value, new(authpb.User)) == nil)
 	case schema.AuthRoles.String():
-		return isValidMessage(value, new(authpb.Role))
+		return isValidMessage(value, new(authpb.Role).ProtoReflect().Descriptor())
 	}
 
 	switch {
@@ -65,14 +65,9 @@ func (db *database) isValidRecord(bucket, key, value []byte) bool {
 	return true
 }
 
-func isValidMessage(encoded []byte, kind proto.Message) bool {
-	return walkFields(encoded, kind.ProtoReflect().Descriptor(), func(protowire.Number, []byte) {})
-}
-
-// walkFields visits the fields of a protobuf message, and reports whether each version of etcd can decode it. content is
-// a varint, or the bytes after their length. proto.Unmarshal would copy the values, which are most of a file, and it
-// accepts a field of the wrong type, unlike etcd before 3.7.
-func walkFields(encoded []byte, kind protoreflect.MessageDescriptor, visit func(number protowire.Number, content []byte)) (isValid bool) {
+// isValidMessage reports whether each version of etcd can decode a protobuf message. proto.Unmarshal accepts a field of the
+// wrong type, unlike etcd before 3.7.
+func isValidMessage(encoded []byte, kind protoreflect.MessageDescriptor) bool {
 	for len(encoded) > 0 {
 		number, wireType, size := protowire.ConsumeField(encoded)
 		if size < 0 || !number.IsValid() {
@@ -88,7 +83,6 @@ func walkFields(encoded []byte, kind protoreflect.MessageDescriptor, visit func(
 		if field := kind.Fields().ByNumber(number); field != nil && !isValidField(field, wireType, content) {
 			return false
 		}
-		visit(number, content)
 	}
 	return true
 }
@@ -99,7 +93,7 @@ func isValidField(field protoreflect.FieldDescriptor, wireType protowire.Type, c
 	case protoreflect.BytesKind, protoreflect.StringKind:
 		return hasLength
 	case protoreflect.MessageKind:
-		return hasLength && walkFields(content, field.Message(), func(protowire.Number, []byte) {})
+		return hasLength && isValidMessage(content, field.Message())
 	default: // etcd's records have no other numbers than varints
 		return wireType == protowire.VarintType
 	}

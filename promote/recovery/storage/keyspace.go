@@ -2,10 +2,10 @@ package storage
 
 import (
 	"context"
+	"encoding/binary"
 	"os"
 
 	bolt "go.etcd.io/bbolt"
-	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
 	"go.etcd.io/etcd/server/v3/storage/schema"
 	"google.golang.org/protobuf/encoding/protowire"
@@ -94,25 +94,40 @@ func (k *Keyspace) Walk(ctx context.Context, visit func(*Record)) error {
 // Close unmaps the file.
 func (k *Keyspace) Close() { closeSnapshot(k.tx) }
 
-var keyValue = new(mvccpb.KeyValue).ProtoReflect().Descriptor()
-
-// decode sets the record from an entry of the bucket "key".
+// decode sets the record from an entry of the bucket "key", whose value is an mvccpb.KeyValue. Like isValidMessage, it
+// refuses a field of the wrong type. proto.Unmarshal would also copy the values, which are most of a file.
 func (r *Record) decode(key, value []byte) (isValid bool) {
-	const keyField, versionField, valueField, leaseField = 1, 4, 5, 6
+	const keyField, versionField, valueField, leaseField = 1, 4, 5, 6 // the last one
 	*r = Record{Revision: mvcc.BytesToRev(key).Main, IsDeletion: mvcc.IsTombstone(key), Size: int64(len(key) + len(value))}
-	return walkFields(value, keyValue, func(number protowire.Number, content []byte) {
-		switch number {
-		case keyField:
-			r.Key = content
-		case versionField:
-			version, _ := protowire.ConsumeVarint(content)
-			r.Version = int64(version)
-		case valueField:
-			r.Value = content
-		case leaseField: // etcd leaves out a field that is 0
-			r.HasLease = true
+
+	// Each field has a tag and a number. That is its content, or else the length of the content.
+	for len(value) > 0 {
+		tag, tagSize := binary.Uvarint(value)
+		number, numberSize := binary.Uvarint(value[max(tagSize, 0):])
+		field, wireType := protowire.DecodeTag(tag)
+		if tagSize <= 0 || numberSize <= 0 || !field.IsValid() {
+			return false
 		}
-	})
+		value = value[tagSize+numberSize:]
+
+		hasContent := field == keyField || field == valueField
+		switch {
+		case wireType == protowire.BytesType && (hasContent || field > leaseField) && number <= uint64(len(value)):
+			if field == keyField {
+				r.Key = value[:number]
+			} else if field == valueField {
+				r.Value = value[:number]
+			}
+			value = value[number:]
+		case wireType != protowire.VarintType || hasContent:
+			return false
+		case field == versionField:
+			r.Version = int64(number)
+		case field == leaseField:
+			r.HasLease = number != 0
+		}
+	}
+	return true
 }
 
 // Packing estimates the space that records take if bbolt writes them in order, as in a defragmentation. That is up to twice
