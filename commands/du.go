@@ -2,6 +2,7 @@ package commands
 
 import (
 	"context"
+	"os"
 	"slices"
 	"strings"
 
@@ -60,6 +61,7 @@ func keysFlags() []cli.Flag {
 // keysOptions reads keysFlags and the prefix.
 func keysOptions(env *Env, c *cli.Context) (keys.Options, error) {
 	prefix, snapshot := c.Args().First(), c.String("snapshot")
+	file, err := os.Stat(prefix)
 	switch {
 	case c.Args().Len() > 1:
 		return keys.Options{}, console.UsageError("name one prefix; for a file, use --snapshot FILE", "unexpected argument %q", c.Args().Get(1))
@@ -67,6 +69,8 @@ func keysOptions(env *Env, c *cli.Context) (keys.Options, error) {
 		return keys.Options{}, console.UsageError("name a file, or leave the flag out", "--snapshot is empty")
 	case snapshot == "-" && env.StdinTTY:
 		return keys.Options{}, console.UsageError("name a file, or add a pipe", "standard input is a terminal")
+	case err == nil && file.Mode().IsRegular() && snapshot == "":
+		env.Notef("%s is taken as a prefix of keys; to read that file, put --snapshot before it", prefix)
 	case strings.Contains(prefix, `\x`), strings.Contains(prefix, `\\`):
 		env.Notef("the backslashes count as part of the prefix; for a name that the output shows with escapes, write $'NAME' in bash")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 
@@ -65,6 +66,7 @@ type undelete struct {
 	answer   *ask.Members
 	verdict  *health.Verdict
 	keyspace *storage.Keyspace
+	verified fs.FileInfo // the file before its verification
 }
 
 // Undelete lists the deletions under a prefix. If the options select keys, it shows the plan, asks for confirmation, and
@@ -119,6 +121,10 @@ func (u *undelete) run(ctx context.Context) error {
 	if err := u.plan(ctx); err != nil || u.DryRun {
 		return err
 	}
+	if now, err := os.Stat(u.Snapshot); err == nil && os.SameFile(now, u.verified) && !now.ModTime().Equal(u.verified.ModTime()) {
+		u.Keys, u.Deletions = nil, nil // they are a part of the mapped file
+		return refusal("run this command again", "the file has been overwritten since it was verified")
+	}
 	return u.create(ctx)
 }
 
@@ -166,6 +172,7 @@ func (u *undelete) readSnapshot(ctx context.Context) (keys []*Key, err error) {
 
 // open is a backup.Reader. A member's own database has no checksum, but all its pages and records are checked.
 func (u *undelete) open(ctx context.Context, file *os.File) (*storage.Snapshot, error) {
+	u.verified, _ = file.Stat() // the next line reports an error
 	snapshot, err := storage.VerifySnapshot(ctx, file)
 	if err == nil || (errors.Is(err, storage.ErrNoChecksum) && u.Snapshot != "") {
 		u.keyspace, err = storage.OpenKeyspace(file)
