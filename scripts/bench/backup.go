@@ -9,11 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
-	"strings"
-	"time"
 
-	"github.com/prometheus/procfs"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 )
 
@@ -48,22 +44,13 @@ func (load backup) run(ctx context.Context, l *lab, r *result) error {
 	}
 	files := map[string]string{etcdTools: "theirs.db", ours: "ours.db"}
 	return r.turns(ctx, []*variant{{name: etcdTools}, {name: ours}}, func(ctx context.Context, r *result, v *variant) error {
-		began := time.Now()
-		var peak, peakOfAll uint64
-		for _, command := range commands[v.name] {
-			p, err := l.start(ctx, "command", command)
-			if err != nil {
-				return err
-			}
-			own, all := p.waitForPeak()
-			peak, peakOfAll = max(peak, own), max(peakOfAll, all)
-			if err := p.failure(); err != nil {
-				return err
-			}
+		c, err := l.costOf(ctx, sampleInterval, commands[v.name]...)
+		if err != nil {
+			return err
 		}
-		r.add(v.name, backupTime, milliseconds(time.Since(began)))
-		r.add(v.name, backupHeap, float64(peak)/(1<<20))
-		r.add(v.name, backupAll, float64(peakOfAll)/(1<<20))
+		r.add(v.name, backupTime, milliseconds(c.time))
+		r.add(v.name, backupHeap, float64(c.heap)/mib)
+		r.add(v.name, backupAll, float64(c.heapOfAll)/mib)
 
 		info, err := os.Stat(filepath.Join(l.dir, files[v.name]))
 		if err == nil {
@@ -73,7 +60,7 @@ func (load backup) run(ctx context.Context, l *lab, r *result) error {
 	})
 }
 
-// fill writes the keys, in transactions of at most 1 MB.
+// fill writes the keys.
 func (load backup) fill(ctx context.Context, member *variant) error {
 	conn, err := member.dial(ctx)
 	if err != nil {
@@ -83,9 +70,8 @@ func (load backup) fill(ctx context.Context, member *variant) error {
 	_, _ = rand.Read(value) // never fails
 	for n := 0; n < load.keys; {
 		txn := new(pb.TxnRequest)
-		for range min(100, 1_000_000/load.valueSize) {
-			put := &pb.PutRequest{Key: fmt.Appendf(nil, "/registry/pods/default/pod-%08d", n), Value: value}
-			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+		for range putsPerTxn(load.valueSize) {
+			txn.Success = append(txn.Success, putOp(fmt.Appendf(nil, "/registry/pods/default/pod-%08d", n), value))
 			n++
 		}
 		if _, err := pb.NewKVClient(conn).Txn(ctx, txn); err != nil {
@@ -93,6 +79,13 @@ func (load backup) fill(ctx context.Context, member *variant) error {
 		}
 	}
 	return nil
+}
+
+// putsPerTxn returns how many values go into one transaction, which should have at most 1 MB.
+func putsPerTxn(valueSize int) int { return min(100, 1_000_000/valueSize) }
+
+func putOp(key, value []byte) *pb.RequestOp {
+	return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: value}}}
 }
 
 // linkTools makes etcd's own tools available. Under their names, etcdops runs nothing but their code.
@@ -103,34 +96,4 @@ func (l *lab) linkTools() (err error) {
 		err = errors.Join(err, os.Symlink(l.programs["etcdops"], link))
 	}
 	return err
-}
-
-// waitForPeak blocks until a process has exited. It returns the most anonymous memory that it was seen with, in bytes,
-// without and with its children.
-func (p *process) waitForPeak() (own, all uint64) {
-	for {
-		select {
-		case <-p.done:
-			return own, all
-		case <-time.After(10 * time.Millisecond):
-			status, _ := p.memory() // it may just have exited
-			own = max(own, status.RssAnon)
-			all = max(all, status.RssAnon+p.memoryOfChildren())
-		}
-	}
-}
-
-func (p *process) memoryOfChildren() (bytes uint64) {
-	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", p.Process.Pid))
-	for _, list := range lists {
-		text, _ := os.ReadFile(list)
-		for word := range strings.FieldsSeq(string(text)) {
-			pid, _ := strconv.Atoi(word)
-			if child, err := procfs.NewProc(pid); err == nil {
-				status, _ := child.NewStatus()
-				bytes += status.RssAnon
-			}
-		}
-	}
-	return bytes
 }

@@ -29,7 +29,7 @@ func (c call) expected(d damage) (code int, pattern string) {
 	return 0, c.want
 }
 
-// allTimedCommands returns the rows in the order in which they run. Backups and promotions have their own loads.
+// allTimedCommands returns the rows in the order in which they run. Backups, promotions, du and undelete have their own loads.
 func allTimedCommands() []timedCommand {
 	const (
 		twoHealthy  = `(?s)m1 +healthy.*m2 +healthy`

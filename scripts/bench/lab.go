@@ -161,12 +161,17 @@ func (b *bench) inLab(ctx context.Context, run func(ctx context.Context, l *lab)
 }
 
 // start runs a command in the background until ctx is cancelled. The command may begin with VAR=VALUE,
-// and end with >/dev/null.
+// and end with >/dev/null. The word "" is an empty argument.
 func (l *lab) start(ctx context.Context, name, command string) (*process, error) {
 	// ETCD_ variables would change the settings of the programs.
 	environ := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "ETCD") })
 	arguments, discard := strings.CutSuffix(command, ">/dev/null")
 	words := strings.Fields(arguments)
+	for i, word := range words {
+		if word == `""` {
+			words[i] = ""
+		}
+	}
 	i := slices.IndexFunc(words, func(word string) bool { return !strings.Contains(word, "=") })
 	var err error
 	if words[i], err = l.program(ctx, words[i]); err != nil {

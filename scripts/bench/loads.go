@@ -235,7 +235,7 @@ func loads() []*workload {
 			},
 		},
 	}
-	return slices.Concat(all, failoverLoads(), commandLoads())
+	return slices.Concat(all, keysLoads(), failoverLoads(), commandLoads())
 }
 
 // atFollower ends the summaries of the moderate loads.

@@ -80,5 +80,9 @@ more than 10 % of the machine's CPU time, the results are not reliable.
   second, and closes a member's connections after two failures.
 - In commands, each member has its own network namespace. The base case has three members, 1 MB of
   data and a proxy, and the other columns are named after what differs. etcdctl is the built-in one.
+- In keys-small and keys-large, each size is a member of its own, and the sizes take turns too. The
+  rival of undelete restores the backup, starts a second etcd, and runs make-mirror until the last
+  key has arrived. "get -w json" runs once. A command that takes under a second runs three times
+  in each round, and once more for its memory.
 
 `
