@@ -31,6 +31,7 @@ const (
 // Options are the command's flags.
 type Options struct {
 	Compact       bool
+	All           bool
 	AllowDowntime bool
 	DryRun        bool
 	Yes           bool
@@ -107,7 +108,7 @@ func (r *run) plan(ctx context.Context) error {
 	}
 
 	decide := func() error {
-		r.result = newResult(r.cluster.id, r.cluster.Verdict, r.Compact)
+		r.result = newResult(r.cluster.id, r.cluster.Verdict, r.Options)
 		return r.mayBlock(r.pending())
 	}
 	if r.Compact { // the history is deleted before the reading for the first member
@@ -125,7 +126,7 @@ func (r *run) prepare(ctx context.Context) error {
 	if err := r.cluster.check(ctx); err != nil {
 		return err
 	}
-	if len(newResult(r.cluster.id, r.cluster.Verdict, r.Compact).names(LittleGain)) == 0 {
+	if len(newResult(r.cluster.id, r.cluster.Verdict, r.Options).names(LittleGain)) == 0 {
 		return nil
 	}
 	return r.cluster.countFreeSpace(ctx)
@@ -188,7 +189,7 @@ func (r *run) documentRefusal(err error) error {
 	}
 	result := new(Result)
 	if r.cluster != nil {
-		result = newResult(r.cluster.id, r.cluster.Verdict, r.Compact)
+		result = newResult(r.cluster.id, r.cluster.Verdict, r.Options)
 	}
 	result.State, result.Refusals = StateRefused, refusals
 	return r.env.PrintJSON(result)
@@ -196,7 +197,7 @@ func (r *run) documentRefusal(err error) error {
 
 // failure adds to an error what was done, and how to go on.
 func (r *run) failure(ctx context.Context, err error) error {
-	const again prose.Text = "run this command again: it skips the members that are done"
+	const again prose.Text = "run this command again: without --all, it skips the members that are done"
 	known, isKnown := errors.AsType[*console.Failure](err)
 	switch {
 	case errors.Is(err, errNoRoom):

@@ -9,16 +9,14 @@ import (
 // This file decides which members are worth defragmenting, without I/O. Whether that is safe is decided in
 // discover/health/plan/defrag.go.
 
-// MinGain is the free space, in bytes, below which a member is skipped unless its database is nearly full.
-const MinGain = 1_000_000
-
 const (
-	minGainPercent = 10 // of the file
-	roomPercent    = 95 // of the quota; a larger file would raise the alarm again with the next writes
+	minGain        = 1_000_000 // bytes
+	minGainPercent = 10        // of the file
+	roomPercent    = 95        // of the quota; a larger file would raise the alarm again with the next writes
 )
 
 // skip returns why a member isn't defragmented, or "".
-func skip(v *health.Verdict, m *health.Row, compact bool) Outcome {
+func skip(v *health.Verdict, m *health.Row, opts Options) Outcome {
 	free, isCrowded := m.DBSize-m.DBInUse, v.With(health.NearlyFull).Has(m)
 	switch {
 	case m.Role == health.RoleLearner:
@@ -27,12 +25,17 @@ func skip(v *health.Verdict, m *health.Row, compact bool) Outcome {
 		return Unavailable
 	case v.Has(health.Full) && (isCrowded || m.DBQuota == 0): // without writes, etcd may not have counted the free space
 		return ""
-	case compact && isCrowded: // "in use" includes the pages that are half empty
+	case opts.All, opts.Compact && isCrowded: // "in use" includes the pages that are half empty
 		return ""
-	case free*100 < m.DBSize*minGainPercent, free < MinGain && !isCrowded:
+	case IsLittleGain(free, m.DBSize, isCrowded):
 		return LittleGain
 	}
 	return ""
+}
+
+// IsLittleGain reports whether the free pages of a file, in bytes, aren't worth a defragmentation.
+func IsLittleGain(free, size int64, isNearlyFull bool) bool {
+	return free*100 < size*minGainPercent || (free < minGain && !isNearlyFull)
 }
 
 // withoutRoom returns the members that are known to raise the alarm again. One that doesn't serve gets no writes.

@@ -69,13 +69,20 @@ func rowsOf(members string) (rows health.Rows) {
 func planned(members string, opts Options) *run {
 	e := health.Evidence{Depth: health.DepthHeartbeats, Members: rowsOf(members)}
 	c := &cluster{Verdict: health.Judge(e), id: 0x6f0216a79109344e, through: "the proxy at localhost:2379"}
-	return &run{Options: opts, cluster: c, result: newResult(c.id, c.Verdict, opts.Compact)}
+	return &run{Options: opts, cluster: c, result: newResult(c.id, c.Verdict, opts)}
 }
 
 func TestCompactSkipsNoNearlyFullMember(t *testing.T) {
 	v := planned("large+dense dense", Options{}).cluster.Verdict
-	if full, other := skip(v, &v.Members[0], true), skip(v, &v.Members[1], true); full != "" || other != LittleGain {
+	if full, other := skip(v, &v.Members[0], Options{Compact: true}), skip(v, &v.Members[1], Options{Compact: true}); full != "" || other != LittleGain {
 		t.Errorf("got %q and %q", full, other)
+	}
+}
+
+func TestAllSkipsOnlyWhatCannotBeDefragmented(t *testing.T) {
+	r := planned("dense tiny fine dense+learner down", Options{All: true})
+	if got := r.result.names(Pending); fmt.Sprint(got) != "[m2 m3 m1]" {
+		t.Errorf("got %q", got)
 	}
 }
 

@@ -73,17 +73,17 @@ const (
 )
 
 // newResult returns the plan for a cluster. What a compaction frees is only known afterwards.
-func newResult(id member.ClusterID, v *health.Verdict, compact bool) *Result {
+func newResult(id member.ClusterID, v *health.Verdict, opts Options) *Result {
 	r := &Result{State: StatePlanned, ClusterID: id, Alarm: v.Has(health.Full)}
 	for _, m := range v.Members.LeaderLast() {
-		outcome := skip(v, &m, compact)
-		if outcome == "" || (outcome == LittleGain && compact) {
+		outcome := skip(v, &m, opts)
+		if outcome == "" || (outcome == LittleGain && opts.Compact) {
 			outcome = Pending
 		}
 		r.Members = append(r.Members, Member{ID: m.ID, Name: m.Name, Outcome: outcome, Size: m.DBSize, InUse: m.DBInUse})
 	}
 
-	if compact {
+	if opts.Compact {
 		r.Revision, r.Risks = revision(v), []Risk{RiskHistory}
 	}
 

@@ -155,7 +155,7 @@ func (r *run) skipDone() {
 	for _, m := range r.pending() {
 		entry := r.result.member(m.ID)
 		entry.Size, entry.InUse = m.DBSize, m.DBInUse
-		if outcome := skip(r.cluster.Verdict, &m, r.Compact); outcome != "" {
+		if outcome := skip(r.cluster.Verdict, &m, r.Options); outcome != "" {
 			entry.Outcome = outcome
 			r.showMember(entry)
 		}
