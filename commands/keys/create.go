@@ -1,6 +1,7 @@
 package keys
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -23,6 +24,7 @@ const (
 // transactor sends transactions to the cluster.
 type transactor interface {
 	Txn(ctx context.Context, txn *pb.TxnRequest) (*pb.TxnResponse, error)
+	Close()
 }
 
 // markExisting gives an outcome to the keys that the cluster has.
@@ -30,7 +32,7 @@ func markExisting(ctx context.Context, kv transactor, keys []*Key, outcome Outco
 	return inBatches(ctx, keys, func(batch []*Key) error {
 		txn := new(pb.TxnRequest)
 		for _, k := range batch {
-			count := &pb.RangeRequest{Key: k.Key, CountOnly: true}
+			count := &pb.RangeRequest{Key: []byte(k.Key), CountOnly: true}
 			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: count}})
 		}
 		response, err := kv.Txn(ctx, txn)
@@ -43,50 +45,50 @@ func markExisting(ctx context.Context, kv transactor, keys []*Key, outcome Outco
 	})
 }
 
-// creator creates keys that are missing, and never changes any other.
-type creator struct {
-	kv        transactor
-	progress  io.Writer // gets the names and values
-	revisions Revisions // from the first to the last transaction that has created keys
-}
-
-func (c *creator) create(ctx context.Context, keys []*Key) error {
-	// A signal lets the transaction end, so that its outcome is known.
-	return inBatches(ctx, keys, func(batch []*Key) error { return c.createBatch(context.WithoutCancel(ctx), batch) })
+// createMissing creates the keys that are still missing, and never changes any other. It writes their names and values to progress.
+func (u *undelete) createMissing(ctx context.Context, kv transactor, progress io.Writer) error {
+	return inBatches(ctx, with(u.Keys, Missing), func(batch []*Key) error {
+		if u.isOverwritten() {
+			return errors.New("the file has been overwritten since it was verified")
+		}
+		// A signal lets the transaction end, so that its outcome is known.
+		err := u.createBatch(context.WithoutCancel(ctx), kv, batch)
+		for _, k := range with(batch, Created) {
+			_, _ = progress.Write(append([]byte(k.Key), k.value...)) // it only counts
+		}
+		return err
+	})
 }
 
 // createBatch doesn't give each key a nested transaction of its own, because most releases of etcd check neither the
 // permissions nor the quota for those.
-func (c *creator) createBatch(ctx context.Context, batch []*Key) error {
+func (u *undelete) createBatch(ctx context.Context, kv transactor, batch []*Key) error {
 	for batch = with(batch, Missing); len(batch) > 0; batch = with(batch, Missing) {
-		response, err := c.kv.Txn(ctx, createIfMissing(batch))
+		response, err := kv.Txn(ctx, createIfMissing(batch))
 		switch {
 		case isTooLarge(err), remote.IsDenied(err):
 			return err
 		case err != nil: // even for NOSPACE, the member may have applied the transaction
-			c.record(batch, Unknown)
+			mark(batch, Unknown)
 			return err
 		case response.GetSucceeded():
-			c.record(batch, Created)
-			c.revisions.Last = response.GetHeader().GetRevision()
-			if !c.revisions.isSet() {
-				c.revisions.First = c.revisions.Last
-			}
+			mark(batch, Created)
+			revision := response.GetHeader().GetRevision()
+			u.written = Revisions{cmp.Or(u.written.First, revision), revision}
 			return nil
 		}
 
 		// At least one key is back, and must not keep the others out.
-		if err := markExisting(ctx, c.kv, batch, Returned); err != nil {
+		if err := markExisting(ctx, kv, batch, Returned); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *creator) record(batch []*Key, outcome Outcome) {
-	for _, k := range batch {
+func mark(keys []*Key, outcome Outcome) {
+	for _, k := range keys {
 		k.Outcome = outcome
-		_, _ = c.progress.Write(k.value) // it only counts
 	}
 }
 
@@ -94,44 +96,32 @@ func (c *creator) record(batch []*Key, outcome Outcome) {
 func createIfMissing(keys []*Key) *pb.TxnRequest {
 	txn := new(pb.TxnRequest)
 	for _, k := range keys {
-		put := &pb.PutRequest{Key: k.Key, Value: k.value}
-		txn.Compare = append(txn.Compare, &pb.Compare{Key: k.Key, Result: pb.Compare_EQUAL, Target: pb.Compare_VERSION, TargetUnion: &pb.Compare_Version{}})
+		put := &pb.PutRequest{Key: []byte(k.Key), Value: k.value}
+		txn.Compare = append(txn.Compare, &pb.Compare{Key: []byte(k.Key), Result: pb.Compare_EQUAL, Target: pb.Compare_VERSION, TargetUnion: &pb.Compare_Version{}})
 		txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
 	}
 	return txn
 }
 
-// inBatches calls send for one part of the keys after another.
+// inBatches calls send for one part of the keys after another. It halves a part that is too large for us, or for the member.
 func inBatches(ctx context.Context, keys []*Key, send func(batch []*Key) error) error {
-	for len(keys) > 0 {
-		count := min(len(keys), maxBatchKeys)
-		for count > 1 && sizeOf(keys[:count]) > maxBatchBytes {
-			count--
-		}
-		if err := sendOrSplit(ctx, keys[:count], send); err != nil {
-			return err
-		}
-		keys = keys[count:]
-	}
-	return nil
-}
-
-// sendOrSplit calls send, and then for each half if the member's limits are lower than the defaults.
-func sendOrSplit(ctx context.Context, batch []*Key, send func(batch []*Key) error) error {
-	if ctx.Err() != nil {
+	if len(keys) == 0 || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	switch err := send(batch); {
-	case !isTooLarge(err):
-		return err
-	case len(batch) == 1:
-		batch[0].Outcome = TooLarge
-		return nil
+	if len(keys) == 1 || (len(keys) <= maxBatchKeys && sizeOf(keys) <= maxBatchBytes) {
+		switch err := send(keys); {
+		case !isTooLarge(err):
+			return err
+		case len(keys) == 1:
+			keys[0].Outcome = TooLarge
+			return nil
+		}
 	}
-	if err := sendOrSplit(ctx, batch[:len(batch)/2], send); err != nil {
+
+	if err := inBatches(ctx, keys[:len(keys)/2], send); err != nil {
 		return err
 	}
-	return sendOrSplit(ctx, batch[len(batch)/2:], send)
+	return inBatches(ctx, keys[len(keys)/2:], send)
 }
 
 // isTooLarge reports whether a member has refused a request because of --max-txn-ops or --max-request-bytes. Far above the

@@ -1,7 +1,6 @@
 package keys
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -17,11 +16,11 @@ import (
 // Key is a key with the last value that a snapshot has for it.
 type Key struct {
 	Key       Name    `json:"key"`
-	Size      int64   `json:"size"`                 // see storage.Record
+	Size      int64   `json:"size"`                 // of its name and its value
 	DeletedIn int64   `json:"deleted_in,omitempty"` // the revision of its last change, if that is a deletion
 	Outcome   Outcome `json:"outcome"`
 
-	value []byte
+	value []byte // a part of the mapped file
 	// wasSelected means that one of its deletions is in the selected revisions, whether or not that is its last change.
 	wasSelected bool
 }
@@ -71,17 +70,17 @@ func (r Revisions) String() string {
 }
 
 // lastValues returns the keys under a prefix that exist in a snapshot, and those whose deletion can be undone, in the order
-// in which their values were written. Their outcome is Missing or Leased. They are valid until the keyspace is closed.
+// in which their values were written. Their outcome is Missing or Leased. Their values are valid until the keyspace is closed.
 func lastValues(ctx context.Context, k *storage.Keyspace, prefix Name, selected Revisions) (keys []*Key, _ error) {
-	byName := map[string]*Key{}
+	byName := map[Name]*Key{}
 	err := k.Walk(ctx, func(r *storage.Record) {
-		if !bytes.HasPrefix(r.Key, prefix) {
+		if !prefix.begins(r.Key) {
 			return
 		}
-		key := byName[string(r.Key)]
+		key := byName[Name(r.Key)]
 		if key == nil {
-			key = &Key{Key: r.Key}
-			byName[string(r.Key)] = key
+			key = &Key{Key: Name(r.Key)}
+			byName[key.Key] = key
 			if r.IsDeletion {
 				key.DeletedIn = r.Revision
 			}
@@ -93,7 +92,7 @@ func lastValues(ctx context.Context, k *storage.Keyspace, prefix Name, selected 
 		case r.IsDeletion:
 			key.wasSelected = key.wasSelected || (selected.has(r.Revision) && r.Revision > k.Compacted)
 		case key.Outcome == "" && !isCompacted:
-			key.value, key.Size = r.Value, r.Size
+			key.value, key.Size = r.Value, int64(len(r.Key)+len(r.Value))
 			key.Outcome = Missing
 			if r.HasLease {
 				key.Outcome = Leased
@@ -172,7 +171,7 @@ func prefixOf(keys []*Key, known Name) Name {
 	if len(keys) == 1 {
 		return keys[0].Key
 	}
-	byName := func(a, b *Key) int { return bytes.Compare(a.Key, b.Key) }
+	byName := func(a, b *Key) int { return cmp.Compare(a.Key, b.Key) }
 	common := commonPrefix(string(slices.MinFunc(keys, byName).Key), string(slices.MaxFunc(keys, byName).Key))
-	return Name(max(common, string(known)))
+	return max(Name(common), known)
 }

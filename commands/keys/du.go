@@ -40,16 +40,14 @@ type du struct {
 func Du(ctx context.Context, c *console.Console, target *lookup.Target, opts Options) (err error) {
 	d := &du{Console: c, Options: opts}
 	if target == nil {
-		_, err = backup.ReadFile(ctx, c, opts.Snapshot, d.read)
+		err = opts.readFile(ctx, c, d.read)
 	} else {
 		err = d.readCluster(ctx, target)
 	}
 	if err != nil {
 		return err
 	}
-
-	d.usage.Advice = []console.Advice{{Step: d.bestStep()}}
-	return c.Print(opts.Format, d.usage, d.page())
+	return d.print()
 }
 
 func (d *du) readCluster(ctx context.Context, target *lookup.Target) error {
@@ -71,26 +69,36 @@ func (d *du) read(ctx context.Context, file *os.File) (*storage.Snapshot, error)
 		return nil, err
 	}
 	defer k.Close()
-	d.snapshot = k.Snapshot
-	d.usage, err = usageOf(ctx, k, d.Prefix)
-	return &d.snapshot, err
+
+	t := newTally(d.Prefix)
+	if err := k.Walk(ctx, t.add); err != nil {
+		return nil, err
+	}
+	d.snapshot, d.usage = k.Snapshot, t.usage(k)
+	return &d.snapshot, nil
 }
 
 // bestStep returns the step that frees most. A compaction always frees a little more than a defragmentation alone, but it
 // can't be undone, so it must at least double the gain.
 func (d *du) bestStep() console.Step {
 	u, isFull := d.usage, slices.Contains(d.snapshot.Alarms, remote.AlarmNoSpace)
-	isWorthIt := func(gain int64) bool { return gain >= defrag.MinGain || isFull }
-	if kept := u.Size - u.compactGain; u.compactGain < min(kept, 2*u.Current) || !isWorthIt(u.compactGain) {
-		return console.Step{Code: stepDeleteKeys, Text: prose.F("Deleting the history and defragmenting frees at most %s. For more room, "+
+	if kept := u.Size - u.compactGain; u.compactGain < min(kept, 2*u.Current) || defrag.IsLittleGain(u.compactGain, u.Size, isFull) {
+		return console.Step{Code: stepDeleteKeys, Text: prose.F("Deleting the history and defragmenting would free about %s. For more room, "+
 			"delete keys or raise the quota: see `etcdops help database-full`", size(u.compactGain))}
 	}
 
 	var flags []string
-	step := console.Step{Code: stepDefrag, Text: prose.F("To free up to %s, without deleting anything", size(u.defragGain))}
-	if 2*u.defragGain < u.compactGain || !isWorthIt(u.defragGain) {
-		step = console.Step{Code: stepCompact, Text: prose.F("To free up to %s, delete the history of all keys for good", size(u.compactGain))}
+	step, free := console.Step{Code: stepDefrag, Text: prose.F("To free about %s, without deleting anything", size(u.defragGain))}, u.Free
+	if 2*u.defragGain < u.compactGain {
+		step = console.Step{Code: stepCompact, Text: prose.F("To free about %s, delete the history of all keys for good", size(u.compactGain))}
 		flags = append(flags, "--compact")
+		free += u.historyPages
+	}
+	if !isFull && defrag.IsLittleGain(free, u.Size, false) { // the gain is in half-empty pages, which "defrag" can't see
+		flags = append(flags, "--all")
+	}
+	if d.Snapshot != "" {
+		step.Text += ", in the file's cluster"
 	}
 
 	voters := slices.DeleteFunc(slices.Clone(d.snapshot.Members), func(m member.Member) bool { return m.IsLearner })
@@ -98,32 +106,20 @@ func (d *du) bestStep() console.Step {
 		step.Text += " (clients may wait meanwhile, and leases may expire)"
 		flags = append(flags, "--allow-downtime")
 	}
-	if d.snapshot.Auth && !slices.Contains(d.Flags, "--user") && d.Getenv("ETCDCTL_USER") == "" {
-		flags = append(flags, "--user", "root")
-	}
 	step.Text += ":"
 	step.Commands = []string{d.command("defrag", flags...)}
 	return step
 }
 
-func (d *du) page() console.Page {
+func (d *du) print() error {
 	u := d.usage
+	u.Advice = []console.Advice{{Step: d.bestStep()}}
 	page := console.Page{Verdict: d.verdict(), Advice: u.Advice}
-
-	// The tables get the lines that are left of a screen of 80x24, below the command and above the next prompt.
-	const screenWidth, screenLines, headingLines, minKeys, minPrefixes = 80, 22, 5, 3, 4
-	text := console.Wrap(console.JoinLines(page.Verdict, console.Escape(u.Advice[0].Text)), screenWidth)
-	for _, command := range u.Advice[0].Commands {
-		text = console.JoinLines(text, console.CommandLine(command, screenWidth))
-	}
-	lines := max(screenLines-headingLines-strings.Count(string(text)+"\n", "\n"), minKeys+minPrefixes)
-	if d.Format == console.FormatWide {
-		lines = math.MaxInt
-	}
-
+	const headingLines, minKeys, minPrefixes = 4, 3, 4
+	lines := max(d.linesLeft(page)-headingLines, minKeys+minPrefixes)
 	rows := rowsOf(u.Prefixes, u.Selected, lines-minKeys)
 	page.Tables = []console.Table{d.prefixTable(rows), d.keyTable(u.LargestKeys[:min(len(u.LargestKeys), lines-len(rows))])}
-	return page
+	return d.Print(d.Format, u, page)
 }
 
 // verdict splits the file. All parts have the unit and the digits of the whole, and each ends where the next one begins,
@@ -135,7 +131,7 @@ func (d *du) verdict() console.Text {
 	round := func(bytes int64) float64 { return math.Round(float64(bytes) / float64(u.Size) * whole * steps) }
 	part := func(from, to int64) string { return humanize.Ftoa((round(to)-round(from))/steps) + " " + unit + "B" }
 
-	place := "in the snapshot"
+	place := "in the file"
 	if u.Member != "" {
 		place = "at " + u.Member
 	}

@@ -7,13 +7,18 @@ package keys
 
 import (
 	"cmp"
+	"context"
+	"errors"
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 
+	"etcdops/commands/backup"
 	"etcdops/commands/console"
 	"etcdops/discover/quote"
+	"etcdops/promote/recovery/storage"
 )
 
 // Options are the settings that both commands have.
@@ -30,13 +35,36 @@ func (o *Options) command(name string, words ...string) string {
 	return console.Quote(slices.Concat([]string{"etcdops", name}, words, o.Flags)...)
 }
 
+// linesLeft returns the lines that a page leaves for tables on a screen of 80x24, between the command and the next prompt.
+// The wide format has no limit.
+func (o *Options) linesLeft(page console.Page) int {
+	if o.Format == console.FormatWide {
+		return math.MaxInt
+	}
+	var text strings.Builder
+	_ = (&console.Console{Stdout: &text, StdoutWidth: 80}).Print("", nil, page) // a builder never fails
+	return 22 - strings.Count(text.String(), "\n")
+}
+
+// readFile is backup.ReadFile for the option Snapshot.
+func (o *Options) readFile(ctx context.Context, c *console.Console, read backup.Reader) error {
+	_, err := backup.ReadFile(ctx, c, o.Snapshot, read)
+	if errors.Is(err, storage.ErrInUse) {
+		return console.UsageError("to read a running cluster, leave --snapshot out", "%w", err)
+	}
+	return err
+}
+
 // Name is a key or a prefix. It is printed with escapes, also in JSON, because it may have any bytes.
-type Name []byte
+type Name string
 
 func (n Name) String() string { return quote.Key(string(n)) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (n Name) MarshalText() ([]byte, error) { return []byte(n.String()), nil }
+
+// begins reports whether a key has this prefix.
+func (n Name) begins(key []byte) bool { return len(key) >= len(n) && Name(key[:len(n)]) == n }
 
 // The widths of a name in a sentence, and of a table without a terminal. JSON has the whole names.
 const (

@@ -112,7 +112,7 @@ func sumOf(nodes []node) (bytes int64) {
 
 func (t *tree) flatten(nodes []node, depth int) (groups []Group) {
 	for _, n := range nodes {
-		groups = append(groups, Group{slices.Concat(t.prefix, Name(n.name)), depth, n.Amount})
+		groups = append(groups, Group{t.prefix + Name(n.name), depth, n.Amount})
 		groups = append(groups, t.flatten(n.children, depth+1)...)
 	}
 	return groups
@@ -132,7 +132,7 @@ func rowsOf(groups []Group, total Amount, limit int) (rows []row) {
 
 	other := total
 	for _, g := range groups {
-		if !slices.ContainsFunc(largest, func(l Group) bool { return bytes.Equal(l.Prefix, g.Prefix) }) {
+		if !slices.Contains(largest, g) {
 			continue
 		}
 		rows = append(rows, row{strings.Repeat("  ", g.Depth) + g.Prefix.String(), g.Amount})

@@ -62,20 +62,29 @@ type undelete struct {
 	UndeleteOptions
 	Result
 
-	target   *lookup.Target
-	answer   *ask.Members
-	verdict  *health.Verdict
+	answer  *ask.Members
+	verdict *health.Verdict
+	// connect opens a new connection each time, because the operator may take long to confirm.
+	connect func(context.Context) (transactor, error)
+
 	keyspace *storage.Keyspace
 	verified fs.FileInfo // the file before its verification
+	written  Revisions   // from the first to the last transaction that has created keys
 }
 
 // Undelete lists the deletions under a prefix. If the options select keys, it shows the plan, asks for confirmation, and
 // creates those that are missing.
 func Undelete(ctx context.Context, c *console.Console, target *lookup.Target, opts UndeleteOptions) error {
-	u := &undelete{Console: c, UndeleteOptions: opts, target: target}
-	err := u.run(ctx)
-	if u.keyspace != nil {
+	u := &undelete{Console: c, UndeleteOptions: opts}
+	u.connect = func(ctx context.Context) (transactor, error) { return u.connectTo(ctx, target) }
+
+	err := u.askCluster(ctx, target)
+	if err == nil {
+		err = u.readSnapshot(ctx, target)
+	}
+	if err == nil {
 		defer u.keyspace.Close()
+		err = u.work(ctx)
 	}
 
 	if u.Refusals = console.RefusalsOf(err); len(u.Refusals) > 0 {
@@ -87,56 +96,15 @@ func Undelete(ctx context.Context, c *console.Console, target *lookup.Target, op
 	return errors.Join(c.PrintJSON(u.Result), err)
 }
 
-func (u *undelete) run(ctx context.Context) error {
-	if err := u.askCluster(ctx); err != nil {
-		return err
-	}
-	all, err := u.readSnapshot(ctx)
-	if err != nil {
-		return err
-	}
-	if u.onlyLists() {
-		return u.list(all)
-	}
-
-	// A backup may be from after the mistake, so its own deletions are listed too.
-	u.Keys = choose(all, u.Revisions)
-	if u.Revisions.isSet() {
-		all = u.Keys
-	}
-	if err := u.findExisting(ctx, all); err != nil {
-		return err
-	}
-	if !u.Revisions.isSet() {
-		err = u.list(all)
-	}
-	switch {
-	case err != nil, len(u.Keys) == 0 && len(u.Deletions) > 0:
-		return err
-	case len(u.Keys) == 0:
-		u.State = StateFailed
-		return u.nothingFound()
-	}
-
-	if err := u.plan(ctx); err != nil || u.DryRun {
-		return err
-	}
-	if now, err := os.Stat(u.Snapshot); err == nil && os.SameFile(now, u.verified) && !now.ModTime().Equal(u.verified.ModTime()) {
-		u.Keys, u.Deletions = nil, nil // they are a part of the mapped file
-		return refusal("run this command again", "the file has been overwritten since it was verified")
-	}
-	return u.create(ctx)
-}
-
 func (u *undelete) onlyLists() bool { return u.Snapshot == "" && !u.Revisions.isSet() }
 
 // askCluster returns an error unless the cluster could take the keys.
-func (u *undelete) askCluster(ctx context.Context) (err error) {
+func (u *undelete) askCluster(ctx context.Context, target *lookup.Target) (err error) {
 	depth := health.DepthLinks // older members only have their quotas in the metrics
 	if u.onlyLists() {
 		depth = health.DepthStatus
 	}
-	if u.answer, err = u.target.Members(ctx, ask.Question{Depth: depth}); err != nil {
+	if u.answer, err = target.Members(ctx, ask.Question{Depth: depth}); err != nil {
 		return err
 	}
 	u.verdict, u.Result.ClusterID = health.Judge(u.answer.Evidence), u.answer.ClusterID
@@ -153,21 +121,17 @@ func (u *undelete) askCluster(ctx context.Context) (err error) {
 	return nil
 }
 
-// readSnapshot returns the result of lastValues.
-func (u *undelete) readSnapshot(ctx context.Context) (keys []*Key, err error) {
+// readSnapshot opens the keyspace.
+func (u *undelete) readSnapshot(ctx context.Context, target *lookup.Target) error {
 	if u.Snapshot == "" {
-		_, err = backup.ReadCluster(ctx, u.Console, u.target, u.answer, u.open)
-	} else {
-		_, err = backup.ReadFile(ctx, u.Console, u.Snapshot, u.open)
+		_, err := backup.ReadCluster(ctx, u.Console, target, u.answer, u.open)
+		return err
 	}
-	if err != nil {
-		return nil, err
+	if err := u.readFile(ctx, u.Console, u.open); err != nil {
+		return err
 	}
-
-	isToday := func(m member.Member) bool { return u.verdict.Members.ByID(m.ID) != nil }
-	u.IsForeign = u.Snapshot != "" && !slices.ContainsFunc(u.keyspace.Members, isToday)
-	u.Compacted = u.keyspace.Compacted
-	return lastValues(ctx, u.keyspace, u.Prefix, u.Revisions)
+	u.IsForeign = !slices.ContainsFunc(u.keyspace.Members, func(m member.Member) bool { return u.verdict.Members.ByID(m.ID) != nil })
+	return nil
 }
 
 // open is a backup.Reader. A member's own database has no checksum, but all its pages and records are checked.
@@ -180,14 +144,57 @@ func (u *undelete) open(ctx context.Context, file *os.File) (*storage.Snapshot, 
 	return snapshot, err
 }
 
-// connect opens a new connection, because the operator may take a long time to confirm.
-func (u *undelete) connect(ctx context.Context) (*maintenance.KV, error) {
-	direct, err := u.target.Direct(ctx, u.answer)
+// isOverwritten reports whether the values in the mapped file may no longer be the verified ones. A new file under the same
+// name does no harm.
+func (u *undelete) isOverwritten() bool {
+	now, err := os.Stat(u.Snapshot)
+	return err == nil && os.SameFile(now, u.verified) && !now.ModTime().Equal(u.verified.ModTime())
+}
+
+func (u *undelete) connectTo(ctx context.Context, target *lookup.Target) (transactor, error) {
+	direct, err := target.Direct(ctx, u.answer)
 	if err != nil {
 		return nil, err
 	}
 	voters := slices.Concat(u.answer.ByPreference(u.answer.Here(ctx)), u.verdict.Members).Voters().Serving() // there is a quorum
 	return direct.OpenKV(ctx, maintenance.Request{Operation: maintenance.Transact, ClusterID: u.answer.ClusterID, URL: voters[0].ClientURL(), User: u.answer.Login})
+}
+
+// work lists the deletions, and takes the steps for the selected keys.
+func (u *undelete) work(ctx context.Context) error {
+	u.Compacted = u.keyspace.Compacted
+	all, err := lastValues(ctx, u.keyspace, u.Prefix, u.Revisions)
+	if err != nil {
+		return err
+	}
+	if u.onlyLists() {
+		return u.list(all)
+	}
+
+	u.Keys = choose(all, u.Revisions)
+	if u.Revisions.isSet() {
+		err = u.findExisting(ctx, u.Keys)
+	} else if err = u.findExisting(ctx, all); err == nil { // a backup may be from after the mistake
+		err = u.list(all)
+	}
+	switch {
+	case err != nil, len(u.Keys) == 0 && len(u.Deletions) > 0 && !u.Yes: // a script would take the list for a success
+		return err
+	case len(u.Keys) == 0:
+		u.State = StateFailed
+		return u.nothingFound()
+	}
+
+	if err := u.plan(ctx); err != nil || u.DryRun {
+		return err
+	}
+	u.State = StateFailed
+	if err := u.failure(ctx, u.create(ctx)); err != nil {
+		return err
+	}
+	u.State = StateDone
+	u.showEnd()
+	return nil
 }
 
 func (u *undelete) findExisting(ctx context.Context, keys []*Key) error {
@@ -226,12 +233,17 @@ func (u *undelete) plan(ctx context.Context) error {
 // checkRoom returns an error if the keys could raise the alarm NOSPACE, which would stop the writes of all clients. Free pages
 // don't count, because a large value needs several in a row.
 func (u *undelete) checkRoom(keys []*Key) error {
+	const revisionBytes = 40 // of each record
 	var packing storage.Packing
+	var largest int64
 	for _, k := range keys {
-		packing.Add(k.Size)
+		packing.Add(k.Size + revisionBytes)
+		largest = max(largest, k.Size)
 	}
-	const spare = 100_000 // with a tenth more, for branch pages and for the copies of pages that a write changes
-	needed := packing.Size()*11/10 + spare
+
+	// Each write copies the last leaf, which has up to four records, and the pages above it. Up to three copies are in use.
+	const copies, recordsInLeaf, branchBytes = 3, 4, 32 << 10
+	needed := packing.Size()*11/10 + copies*(min(recordsInLeaf*largest, packing.Size())+branchBytes)
 
 	for _, m := range u.verdict.Members {
 		if m.DBQuota > 0 && m.DBSize+needed > m.DBQuota {
@@ -249,23 +261,11 @@ func (u *undelete) noRoom(format string, args ...any) error {
 	return console.WithReason(console.ReasonNoRoom, refusal(hint, format, args...))
 }
 
-// create creates the missing keys, and says how that has ended.
-func (u *undelete) create(ctx context.Context) (err error) {
-	c := new(creator)
-	if missing := with(u.Keys, Missing); len(missing) > 0 {
-		err = u.createWith(ctx, c, missing)
+func (u *undelete) create(ctx context.Context) error {
+	missing := with(u.Keys, Missing)
+	if len(missing) == 0 {
+		return nil
 	}
-	u.Created = len(with(u.Keys, Created))
-	if err = u.failure(ctx, err); err != nil {
-		u.State = StateFailed
-		return err
-	}
-	u.State = StateDone
-	u.showEnd(c.revisions)
-	return nil
-}
-
-func (u *undelete) createWith(ctx context.Context, c *creator, keys []*Key) error {
 	kv, err := u.connect(ctx)
 	if err != nil {
 		return err
@@ -274,8 +274,9 @@ func (u *undelete) createWith(ctx context.Context, c *creator, keys []*Key) erro
 
 	progress := console.Progress{Console: u.Console}
 	defer progress.End()
-	c.kv, c.progress = kv, progress.ShowBar("creating the keys", sizeOf(keys))
-	return c.create(ctx, keys)
+	err = u.createMissing(ctx, kv, progress.ShowBar("creating the keys", sizeOf(missing)))
+	u.Created = len(with(u.Keys, Created))
+	return err
 }
 
 // failure returns the error for a run that has left keys out, with what was done and how to go on. err may be nil.
@@ -292,6 +293,8 @@ func (u *undelete) failure(ctx context.Context, err error) error {
 		return u.unchanged(err)
 	case ctx.Err() != nil:
 		code, err = console.ExitInterrupted, errors.New("interrupted")
+	case remote.IsDenied(err):
+		hint = console.Hint(u.unchanged(err))
 	case errors.Is(err, rpctypes.ErrNoSpace):
 		hint = console.Hint(u.noRoom(""))
 	}

@@ -1,11 +1,11 @@
 package keys
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/dustin/go-humanize"
 
@@ -16,9 +16,8 @@ import (
 
 // The rows of the tables. With a file, the list and the plan share a screen.
 const (
-	maxDeletions     = 10
-	maxFileDeletions = 3
-	maxPlanRows      = 5
+	minListRows = 2
+	maxPlanRows = 5
 )
 
 // list sets the deletions, and prints them. A file without any needs no list.
@@ -28,13 +27,24 @@ func (u *undelete) list(keys []*Key) error {
 		return nil
 	}
 
-	page := u.emptyListPage()
-	if len(u.Deletions) > 0 {
-		page = u.listPage()
-	}
+	history := console.Textf("under %s can be undone. %s", u.Prefix.short(), u.describeHistory())
+	page := console.Page{Verdict: console.Textf("%s %s", console.Counted(int64(len(u.Deletions)), "deletion"), history), Origin: u.origin()}
 	if leased := where(keys, func(k *Key) bool { return k.Outcome == Leased && k.DeletedIn != 0 }); len(leased) > 0 && u.onlyLists() {
 		page.Note("", fmt.Sprintf("%s had a lease, and can't be put back.", console.Counted(int64(len(leased)), "deleted key")))
 	}
+
+	switch {
+	case len(u.Deletions) == 0:
+		page.Verdict = "No deletion " + history
+		page.Advise("To take the keys from a backup, name its file:", u.undeleteCommand("--snapshot", "FILE"))
+	case u.onlyLists():
+		page.Advise("A compaction can delete this history at any time. Take a backup now:", u.backupCommand())
+		u.addDeletions(&page)
+	default:
+		page = console.Page{Verdict: console.Textf("The file's own history has %s under %s.", console.Counted(int64(len(u.Deletions)), "deletion"), u.Prefix.short())}
+		u.addDeletions(&page)
+	}
+
 	err := u.Print("", nil, page)
 	if len(u.Keys) > 0 { // the plan follows
 		u.Sayf("")
@@ -42,32 +52,32 @@ func (u *undelete) list(keys []*Key) error {
 	return err
 }
 
-func (u *undelete) emptyListPage() console.Page {
-	page := console.Page{
-		Verdict: console.Textf("No deletion under %s can be undone. %s", u.Prefix.short(), u.describeHistory()),
-		Origin:  u.origin(),
-	}
-	page.Advise("To take the keys from a backup, name its file:", u.undeleteCommand("--snapshot", "FILE"))
-	return page
-}
-
-func (u *undelete) listPage() console.Page {
-	page := console.Page{
-		Verdict: console.Textf("%s under %s can be undone. %s", console.Counted(int64(len(u.Deletions)), "deletion"), u.Prefix.short(), u.describeHistory()),
-		Origin:  u.origin(),
-	}
-	limit := maxDeletions
-	if !u.onlyLists() {
-		page.Verdict = console.Textf("The file's own history has %s under %s.", console.Counted(int64(len(u.Deletions)), "deletion"), u.Prefix.short())
-		page.Origin, limit = "", maxFileDeletions
-	}
-
+// addDeletions adds the table, and the command for the largest deletion.
+func (u *undelete) addDeletions(page *console.Page) {
 	shown := slices.SortedFunc(slices.Values(u.Deletions), compareDeletions)
-	largest := strconv.FormatInt(shown[0].Revision, 10)
-	if len(shown) > limit && u.Format != console.FormatWide {
+	largest, text := strconv.FormatInt(shown[0].Revision, 10), prose.Text("To put the largest back")
+	if count := len(u.Deletions); count > 1 {
+		text += prose.F(" (for several, use a range such as %d-%d)", u.Deletions[0].Revision, u.Deletions[count-1].Revision)
+	}
+	const ifAfter = "If the file is from after the mistake, put the largest back"
+	switch {
+	case u.onlyLists():
+		page.Advise(text+":", u.undeleteCommand("--revision", largest))
+	case backup.IsPipe(u.Snapshot):
+		page.Advise(prose.F("%s: add --revision %s", ifAfter, largest))
+	default:
+		page.Advise(ifAfter+":", u.undeleteCommand("--revision", largest, "--snapshot", u.Snapshot))
+	}
+
+	otherLines := 4 // the heading, and a note
+	if !u.onlyLists() {
+		otherLines += 14 // the plan
+	}
+	if limit := max(u.linesLeft(*page)-otherLines, minListRows); len(shown) > limit {
 		shown = shown[:limit]
 		page.Note("", "These are the largest; -o wide lists all.")
 	}
+
 	slices.SortFunc(shown, func(a, b Deletion) int { return cmp.Compare(a.Revision, b.Revision) })
 	table := console.Table{Header: []string{"REVISION", "KEYS", "SIZE", "KEY OR PREFIX"}}
 	for _, d := range shown {
@@ -76,23 +86,6 @@ func (u *undelete) listPage() console.Page {
 	table.AlignRight(1, 2)
 	fitNames(&table, 3, u.StdoutWidth)
 	page.Tables = []console.Table{table}
-
-	if u.onlyLists() {
-		page.Advise("A compaction can delete this history at any time. Take a backup now:", u.backupCommand())
-	}
-	text := prose.Text("To put these keys back")
-	if count := len(u.Deletions); count > 1 {
-		text = prose.F("To put the largest back (for all, use --revision %d-%d)", u.Deletions[0].Revision, u.Deletions[count-1].Revision)
-	}
-	switch {
-	case u.onlyLists():
-		page.Advise(text+":", u.undeleteCommand("--revision", largest))
-	case backup.IsPipe(u.Snapshot):
-		page.Advise(prose.F("%s, repeat this command with --revision %s.", text, largest))
-	default:
-		page.Advise(text+":", u.undeleteCommand("--revision", largest, "--snapshot", u.Snapshot))
-	}
-	return page
 }
 
 // undeleteCommand returns this command with other flags.
@@ -120,7 +113,7 @@ func (u *undelete) describeHistory() string {
 // nothingFound returns the error for options that select no key.
 func (u *undelete) nothingFound() error {
 	if !u.Revisions.isSet() {
-		return console.Fail(console.ExitFailed, fmt.Errorf("the file has no key under %s", u.Prefix.short()), "use an earlier backup; `etcdops du --snapshot FILE` shows its prefixes")
+		return console.Fail(console.ExitFailed, fmt.Errorf("the file has no current key under %s", u.Prefix.short()), "use an earlier backup, or add --revision for one of the file's own deletions; `etcdops du --snapshot FILE` shows its prefixes")
 	}
 	if u.Revisions.First <= u.Compacted {
 		return console.Fail(console.ExitFailed, fmt.Errorf("the history is compacted up to revision %d, and has no deletion under %s in %s", u.Compacted, u.Prefix.short(), u.Revisions),
@@ -153,7 +146,7 @@ func (u *undelete) planPage(keys []*Key) console.Page {
 	switch {
 	case !u.Revisions.isSet():
 		page.Note("", "Keys that were deleted on purpose since the file was saved come back too.")
-	case slices.ContainsFunc(keys, func(k *Key) bool { return bytes.HasPrefix(k.Key, []byte("/registry/")) }):
+	case slices.ContainsFunc(keys, func(k *Key) bool { return strings.HasPrefix(string(k.Key), "/registry/") }):
 		page.Note("", "Kubernetes deletes objects again if it had marked them. For those, use a backup from before the mistake.")
 	}
 	if u.Revisions.isSet() && u.Revisions.First <= u.Compacted {
@@ -170,7 +163,7 @@ func (u *undelete) planTable(keys []*Key) console.Table {
 	var rows []row
 	t := newTree(u.Prefix)
 	for _, k := range keys {
-		t.add(k.Key, Amount{Keys: 1, Current: k.Size})
+		t.add([]byte(k.Key), Amount{Keys: 1, Current: k.Size})
 		if len(keys) <= maxPlanRows || u.Format == console.FormatWide {
 			rows = append(rows, row{k.Key.String(), Amount{Keys: 1, Current: k.Size}})
 		}
@@ -205,11 +198,11 @@ func (u *undelete) noteSkipped(page *console.Page) {
 	}
 }
 
-func (u *undelete) showEnd(revisions Revisions) {
+func (u *undelete) showEnd() {
 	if returned := len(with(u.Keys, Returned)); returned > 0 {
 		u.Sayf("Skipped: %s that somebody else has created meanwhile.", console.Counted(int64(returned), "key"))
 	}
 	if u.Created > 0 {
-		u.Sayf("%s Put %s back (%s).", u.Err.Good.Sprint("✓"), console.Counted(int64(u.Created), "key"), revisions)
+		u.Sayf("%s Put %s back (%s).", u.Err.Good.Sprint("✓"), console.Counted(int64(u.Created), "key"), u.written)
 	}
 }

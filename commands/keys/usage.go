@@ -1,9 +1,7 @@
 package keys
 
 import (
-	"bytes"
 	"cmp"
-	"context"
 	"hash/maphash"
 	"slices"
 
@@ -12,8 +10,10 @@ import (
 	"etcdops/promote/recovery/storage"
 )
 
-// maxLargestKeys is the length of Usage.LargestKeys.
-const maxLargestKeys = 10
+const (
+	maxLargestKeys = 10       // the length of Usage.LargestKeys
+	sharedBytes    = 2 * 4096 // the part of a run of history that may be in the pages of the records around it
+)
 
 // Usage says what fills a database. It is the JSON of "du".
 type Usage struct {
@@ -35,6 +35,8 @@ type Usage struct {
 
 	// The estimates of what a defragmentation frees, without and after a compaction.
 	defragGain, compactGain int64
+	// historyPages is a lower bound of the bytes in pages that only have history. A compaction makes them free pages.
+	historyPages int64
 }
 
 // LargeKey is a key with its history.
@@ -62,28 +64,14 @@ type tally struct {
 	seed  maphash.Seed
 	sizes map[uint64]KeySize
 
-	// candidates has the names of all selected keys that are larger than floor.
-	candidates map[uint64]Name
-	floor      int64
+	largest []LargeKey // of the selected keys, the largest first
+
+	historyRun   int64 // the bytes of history since the last current record
+	historyPages int64 // see Usage
 }
 
-// usageOf walks a database. The result is still valid once that is closed.
-func usageOf(ctx context.Context, k *storage.Keyspace, prefix Name) (*Usage, error) {
-	t := &tally{selected: newTree(prefix), seed: maphash.MakeSeed(), sizes: map[uint64]KeySize{}, candidates: map[uint64]Name{}}
-	if err := k.Walk(ctx, t.add); err != nil {
-		return nil, err
-	}
-
-	u := &Usage{
-		Revision: k.Revision, Size: k.Size, Amount: t.all, Rest: k.Size - t.all.bytes(), Free: k.FreePages,
-		Selected: t.selected.total, Prefixes: t.selected.groups(),
-		defragGain:  k.FreePages + max(0, k.KeyPages-t.packed.Size()),
-		compactGain: k.FreePages + max(0, k.KeyPages-t.packedLatest.Size()),
-	}
-	for _, hash := range t.keepLargest() {
-		u.LargestKeys = append(u.LargestKeys, LargeKey{bytes.Clone(t.candidates[hash]), t.sizes[hash]})
-	}
-	return u, nil
+func newTally(prefix Name) *tally {
+	return &tally{selected: newTree(prefix), seed: maphash.MakeSeed(), sizes: map[uint64]KeySize{}}
 }
 
 func (t *tally) add(r *storage.Record) {
@@ -101,35 +89,37 @@ func (t *tally) add(r *storage.Record) {
 	if !hasLaterChange && !r.IsDeletion {
 		amount = Amount{Keys: 1, Current: r.Size}
 		t.packedLatest.Add(r.Size)
+		t.historyRun = 0
 	}
+	t.historyRun += amount.History
+	t.historyPages += min(amount.History, max(0, t.historyRun-sharedBytes))
 	t.packed.Add(r.Size)
 	t.all.add(amount)
 
-	if !bytes.HasPrefix(r.Key, t.selected.prefix) {
-		return
-	}
-	t.selected.add(r.Key, amount)
-	if key.Size > t.floor {
-		t.candidates[hash] = r.Key
-	}
-	if len(t.candidates) > 2*maxLargestKeys {
-		t.keepLargest()
+	if t.selected.prefix.begins(r.Key) {
+		t.selected.add(r.Key, amount)
+		t.rank(r.Key, key)
 	}
 }
 
-// keepLargest deletes the smaller candidates, and returns the others, the largest first.
-func (t *tally) keepLargest() (hashes []uint64) {
-	for hash := range t.candidates {
-		hashes = append(hashes, hash)
+// rank updates the largest keys for one that has grown.
+func (t *tally) rank(name []byte, size KeySize) {
+	if len(t.largest) == maxLargestKeys && size.Size <= t.largest[maxLargestKeys-1].Size {
+		return
 	}
-	slices.SortFunc(hashes, func(a, b uint64) int {
-		return cmp.Or(cmp.Compare(t.sizes[b].Size, t.sizes[a].Size), bytes.Compare(t.candidates[a], t.candidates[b]))
-	})
+	t.largest = slices.DeleteFunc(t.largest, func(k LargeKey) bool { return k.Key == Name(name) })
+	t.largest = append(t.largest, LargeKey{Name(name), size})
+	slices.SortStableFunc(t.largest, func(a, b LargeKey) int { return cmp.Compare(b.Size, a.Size) })
+	t.largest = t.largest[:min(len(t.largest), maxLargestKeys)]
+}
 
-	kept := min(len(hashes), maxLargestKeys)
-	for _, hash := range hashes[kept:] {
-		delete(t.candidates, hash)
-		t.floor = t.sizes[hashes[kept-1]].Size
+// usage returns the result, once all records of a database have been added.
+func (t *tally) usage(k *storage.Keyspace) *Usage {
+	return &Usage{
+		Revision: k.Revision, Size: k.Size, Amount: t.all, Rest: k.Size - t.all.bytes(), Free: k.FreePages,
+		Selected: t.selected.total, Prefixes: t.selected.groups(), LargestKeys: t.largest,
+		defragGain:   k.FreePages + max(0, k.KeyPages-t.packed.Size()),
+		compactGain:  k.FreePages + max(0, k.KeyPages-t.packedLatest.Size()),
+		historyPages: t.historyPages,
 	}
-	return hashes[:kept]
 }
