@@ -113,9 +113,10 @@ func (r *Record) decode(key, value []byte) (isValid bool) {
 		hasContent := field == keyField || field == valueField
 		switch {
 		case wireType == protowire.BytesType && (hasContent || field > leaseField) && number <= uint64(len(value)):
-			if field == keyField {
+			switch field {
+			case keyField:
 				r.Key = value[:number]
-			} else if field == valueField {
+			case valueField:
 				r.Value = value[:number]
 			}
 			value = value[number:]
