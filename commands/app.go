@@ -103,7 +103,7 @@ func (env *Env) finder() lookup.Finder {
 	return lookup.Finder{Console: &env.Console, Machine: env.Machine}
 }
 
-// target returns the cluster of a command with clusterFlags.
+// target returns the cluster of a command with lookup.Flags.
 func (env *Env) target(ctx context.Context, c *cli.Context, purpose lookup.Purpose) (*lookup.Target, error) {
 	login, err := env.finder().Login(ctx, config.NewGiven(c, env.Getenv), c.String("user"), c.String("password-file"))
 	if err != nil {

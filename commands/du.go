@@ -55,7 +55,7 @@ func keysFlags() []cli.Flag {
 	return slices.Concat([]cli.Flag{
 		&cli.StringFlag{Name: "snapshot", Usage: "read this `FILE`: a backup, a stopped member's member/snap/db, or - for a pipe"},
 		cmdline.OutputFlag(console.FormatWide, console.FormatJSON),
-	}, clusterFlags())
+	}, lookup.Flags())
 }
 
 // keysOptions reads keysFlags and the prefix.
@@ -74,5 +74,5 @@ func keysOptions(env *Env, c *cli.Context) (keys.Options, error) {
 	case strings.Contains(prefix, `\x`), strings.Contains(prefix, `\\`):
 		env.Notef("the backslashes count as part of the prefix; for a name that the output shows with escapes, write $'NAME' in bash")
 	}
-	return keys.Options{Prefix: keys.Name(prefix), Snapshot: snapshot, Format: c.String(cmdline.Output), Flags: typedClusterFlags(c)}, nil
+	return keys.Options{Prefix: keys.Name(prefix), Snapshot: snapshot, Format: c.String(cmdline.Output), Flags: lookup.TypedFlags(c)}, nil
 }

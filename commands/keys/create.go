@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"etcdops/commands/console"
 	"etcdops/discover/remote"
 )
 
@@ -43,6 +44,25 @@ func markExisting(ctx context.Context, kv transactor, keys []*Key, outcome Outco
 		}
 		return err
 	})
+}
+
+// create connects again, and creates the keys of the plan.
+func (u *undelete) create(ctx context.Context) error {
+	missing := with(u.Keys, Missing)
+	if len(missing) == 0 {
+		return nil
+	}
+	kv, err := u.connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer kv.Close()
+
+	progress := console.Progress{Console: u.Console}
+	defer progress.End()
+	err = u.createMissing(ctx, kv, progress.ShowBar("creating the keys", sizeOf(missing)))
+	u.Created = len(with(u.Keys, Created))
+	return err
 }
 
 // createMissing creates the keys that are still missing, and never changes any other. It writes their names and values to progress.

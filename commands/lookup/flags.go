@@ -1,4 +1,4 @@
-package commands
+package lookup
 
 import (
 	"fmt"
@@ -9,20 +9,19 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"etcdops/commands/config"
-	"etcdops/commands/lookup"
 )
 
-// clusterFlags returns the flags that env.target reads.
-func clusterFlags() []cli.Flag {
-	return slices.Concat(lookup.LoginFlags(), []cli.Flag{lookup.DataDirFlag()}, config.SourceFlags())
+// Flags returns the flags that choose a cluster and a login.
+func Flags() []cli.Flag {
+	return slices.Concat(LoginFlags(), []cli.Flag{DataDirFlag()}, config.SourceFlags())
 }
 
 // passwordInURL matches the password before a host.
 var passwordInURL = regexp.MustCompile(`(://[^/:@]*):[^/]*@`)
 
-// typedClusterFlags returns the words for those of clusterFlags that are on the command line, without any password.
-func typedClusterFlags(c *cli.Context) (words []string) {
-	for _, flag := range clusterFlags() {
+// TypedFlags returns the words for those of Flags that are on the command line, without any password.
+func TypedFlags(c *cli.Context) (words []string) {
+	for _, flag := range Flags() {
 		name := flag.Names()[0]
 		switch value := fmt.Sprint(c.Value(name)); {
 		case !c.IsSet(name):
