@@ -173,7 +173,7 @@ func (r *Report) verdict() []string {
 	lines := []string{text}
 
 	// Large values fill the database, however few the requests are.
-	if top := slices.MaxFunc(rows, func(a, b Row) int { return cmp.Compare(a.PutBytes, b.PutBytes) }); r.rate(r.PutBytes) >= notablePuts {
+	if top := slices.MaxFunc(rows, func(a, b Row) int { return cmp.Compare(a.PutBytes, b.PutBytes) }); r.rate(r.PutBytes) >= notablePuts && top.PutBytes > r.unclearBytes {
 		preposition := "from"
 		if r.Keys != nil {
 			preposition = "for"

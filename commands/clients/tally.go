@@ -69,6 +69,10 @@ type Counts struct {
 	RequestBytes  int64 `json:"request_bytes"`
 	ResponseBytes int64 `json:"response_bytes"`
 	PutBytes      int64 `json:"put_bytes"` // the part of RequestBytes in requests that have stored a value
+
+	// unclearBytes is the part in transactions that may have put another key than the reported one: the proxy can't read some
+	// requests, and the agent of 2.0.0 only reports the first key.
+	unclearBytes int64
 }
 
 func (c *Counts) add(o *Counts) {
@@ -80,6 +84,7 @@ func (c *Counts) add(o *Counts) {
 	c.RequestBytes += o.RequestBytes
 	c.ResponseBytes += o.ResponseBytes
 	c.PutBytes += o.PutBytes
+	c.unclearBytes += o.unclearBytes
 }
 
 // Add counts a record.
@@ -131,6 +136,7 @@ func (t *Tally) countsOf(r *traffic.Record) Counts {
 	c := Counts{Requests: 1, Writes: oneIf(r.Write), Failed: oneIf(r.Failed), RequestBytes: r.RequestBytes, ResponseBytes: r.ResponseBytes}
 	if r.Stream == 0 {
 		c.PutBytes = r.RequestBytes * oneIf(hasPut(r))
+		c.unclearBytes = r.RequestBytes * oneIf(r.Call == "Txn" && r.Write && !r.Failed && !hasPut(r) && (r.Count > 0 || r.Unread))
 		return c
 	}
 

@@ -179,6 +179,8 @@ func TestWhoPutsTheMost(t *testing.T) {
 		"a Txn that puts":           {record: traffic.Record{Call: "Txn", Write: true, Change: traffic.Put}, want: large},
 		"a Txn that does nothing":   {record: traffic.Record{Call: "Txn", Write: true}, want: small},
 		"a Txn that deletes":        {record: traffic.Record{Call: "Txn", Write: true, Change: traffic.Delete}, want: small},
+		"a Txn with other keys":     {record: traffic.Record{Call: "Txn", Write: true, Count: 1}}, // from the agent of 2.0.0
+		"a compressed Txn":          {record: traffic.Record{Call: "Txn", Write: true, Unread: true}},
 		"a failed put":              {record: traffic.Record{Call: "Put", Write: true, Failed: true}, want: small},
 		"a read":                    {record: traffic.Record{Call: "Range"}, want: small},
 		"a watch":                   {record: traffic.Record{Call: "Watch", Stream: 1}, want: small},
@@ -194,7 +196,7 @@ func TestWhoPutsTheMost(t *testing.T) {
 		c.record.Peer = remote("::2")
 		c.record.RequestBytes = 198_000
 		tally.Add(&c.record)
-		if got := tally.Report(time.Now(), time.Second).verdict()[1:]; !slices.Equal(got, []string{c.want}) {
+		if got := tally.Report(time.Now(), time.Second).verdict()[1:]; strings.Join(got, "\n") != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 		if got := tally.Report(time.Now(), time.Hour).verdict()[1:]; len(got) > 0 {
