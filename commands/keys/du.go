@@ -1,7 +1,9 @@
 package keys
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"os"
 	"slices"
@@ -34,6 +36,7 @@ type du struct {
 	Options
 	usage    *Usage
 	snapshot storage.Snapshot
+	members  health.Rows // empty for a file
 }
 
 // Du prints what fills a database. target is nil if the options name a snapshot.
@@ -55,6 +58,7 @@ func (d *du) readCluster(ctx context.Context, target *lookup.Target) error {
 	if err != nil {
 		return err
 	}
+	d.members = answer.Evidence.Members
 	saved, err := backup.ReadCluster(ctx, d.Console, target, answer, d.read)
 	if err == nil {
 		d.usage.ClusterID, d.usage.Member = saved.ClusterID, saved.Member
@@ -78,23 +82,50 @@ func (d *du) read(ctx context.Context, file *os.File) (*storage.Snapshot, error)
 	return &d.snapshot, nil
 }
 
-// bestStep returns the step that frees most. A compaction always frees a little more than a defragmentation alone, but it
-// can't be undone, so it must at least double the gain.
-func (d *du) bestStep() console.Step {
-	u, isFull := d.usage, slices.Contains(d.snapshot.Alarms, remote.AlarmNoSpace)
-	if kept := u.Size - u.compactGain; u.compactGain < min(kept, 2*u.Current) || defrag.IsLittleGain(u.compactGain, u.Size, isFull) {
-		return console.Step{Code: stepDeleteKeys, Text: prose.F("Deleting the history and defragmenting would free about %s. For more room, "+
-			"delete keys or raise the quota: see `etcdops help database-full`", size(u.compactGain))}
+// advise adds the steps that make room. The last one frees most.
+func (d *du) advise(page *console.Page) {
+	u := d.usage
+	if voters := d.members.Voters(); len(voters.Serving()) < len(voters) {
+		page.Advise("Not all voters serve. First see why:", d.command("members"))
 	}
 
+	// All members have the same records, so what a larger file has beyond this one can be freed.
+	largest := slices.MaxFunc(append(health.Rows{{DBSize: u.Size}}, d.members...), func(a, b health.Row) int { return cmp.Compare(a.DBSize, b.DBSize) })
+	extra := largest.DBSize - u.Size
+	if !defrag.IsLittleGain(extra, largest.DBSize, false) {
+		page.Note("", fmt.Sprintf("The file of %s has %s, and so %s more to free.", largest.Name, size(largest.DBSize), size(extra)))
+	}
+
+	isFull, gain := slices.Contains(d.snapshot.Alarms, remote.AlarmNoSpace), u.compactGain+extra
+	isLittle := defrag.IsLittleGain(gain, largest.DBSize, isFull)
+	// A compaction always frees a little more than a defragmentation alone, but it can't be undone.
+	compacts := !isLittle && gain > 2*(u.defragGain+extra)
+	if isFull || !isLittle {
+		page.Advice = append(page.Advice, console.Advice{Step: d.defragStep(compacts, isFull, extra)})
+	}
+
+	text := prose.Text("For more room, delete keys or raise the quota: see `etcdops help database-full`")
+	if isLittle {
+		text = prose.F("Deleting the history and defragmenting would free about %s. %s", size(gain), text)
+	}
+	if isLittle || gain < u.Current {
+		page.Advice = append(page.Advice, console.Advice{Step: console.Step{Code: stepDeleteKeys, Text: text}})
+	}
+}
+
+// defragStep returns the advice for "etcdops defrag". extra is how much larger another member's file is.
+func (d *du) defragStep(compacts, isFull bool, extra int64) console.Step {
 	var flags []string
-	step, free := console.Step{Code: stepDefrag, Text: prose.F("To free about %s, without deleting anything", size(u.defragGain))}, u.Free
-	if 2*u.defragGain < u.compactGain {
-		step = console.Step{Code: stepCompact, Text: prose.F("To free about %s, delete the history of all keys for good", size(u.compactGain))}
+	u, free := d.usage, d.usage.Free+extra
+	step := console.Step{Code: stepDefrag, Text: prose.F("To free about %s, without deleting anything", size(u.defragGain+extra))}
+	if compacts {
+		step = console.Step{Code: stepCompact, Text: prose.F("To free about %s, delete the history of all keys for good", size(u.compactGain+extra))}
 		flags = append(flags, "--compact")
 		free += u.historyPages
 	}
-	if !isFull && defrag.IsLittleGain(free, u.Size, false) { // the gain is in half-empty pages, which "defrag" can't see
+	if isFull {
+		step.Text += " (this ends the alarm NOSPACE if there is room)"
+	} else if defrag.IsLittleGain(free, u.Size+extra, false) { // the gain is in half-empty pages, which "defrag" can't see
 		flags = append(flags, "--all")
 	}
 	if d.Snapshot != "" {
@@ -113,8 +144,10 @@ func (d *du) bestStep() console.Step {
 
 func (d *du) print() error {
 	u := d.usage
-	u.Advice = []console.Advice{{Step: d.bestStep()}}
-	page := console.Page{Verdict: d.verdict(), Advice: u.Advice}
+	page := console.Page{Verdict: d.verdict()}
+	d.advise(&page)
+	u.Advice = page.Advice
+
 	const headingLines, minKeys, minPrefixes = 4, 3, 4
 	lines := max(d.linesLeft(page)-headingLines, minKeys+minPrefixes)
 	rows := rowsOf(u.Prefixes, u.Selected, lines-minKeys)

@@ -42,6 +42,7 @@ func (o *Options) linesLeft(page console.Page) int {
 		return math.MaxInt
 	}
 	var text strings.Builder
+	page.Tables = make([]console.Table, 1)                                      // the notes follow an empty line
 	_ = (&console.Console{Stdout: &text, StdoutWidth: 80}).Print("", nil, page) // a builder never fails
 	return 22 - strings.Count(text.String(), "\n")
 }

@@ -97,6 +97,14 @@ func TestDuScreens(t *testing.T) {
 		{title: "many prefixes", usage: usageWith("", 0, many...), change: func(d *du) { d.Flags = tlsFlags }},
 		{title: "many prefixes, free space and TLS", usage: usageWith("", 900*mb, many...), change: func(d *du) { d.Flags = tlsFlags }},
 		{title: "history between the keys", usage: usageWith("", 0, "/k/# 20000 300 600")},
+		{title: "NOSPACE, and more keys than free space", usage: usageWith("", 9*mb, "/k/# 1000 11000 0"), change: func(d *du) {
+			d.snapshot.Alarms = []string{"NOSPACE"}
+		}},
+		{title: "NOSPACE, and another member has a larger file", usage: usageWith("", 0, "/k/# 1000 6000 0"), change: func(d *du) {
+			d.snapshot.Alarms = []string{"NOSPACE"}
+			d.members = health.Rows{{Name: "m3", DBSize: 20 * mb}}
+		}},
+		{title: "a voter is down", usage: usageWith("", 20*mb, kubernetes...), change: func(d *du) { d.members = health.Rows{{Role: health.RoleVoter}} }},
 		{title: "no slashes", usage: usageWith("", 0, "session-# 5000 300 0")},
 		{title: "odd names", usage: usageWith("", 0, "\x1b[2J\\\x00/# 2 9000 0", "/"+strings.Repeat("deep/", 200_000)+"# 1 1000000 0", "/"+strings.Repeat("名前", 40)+"/# 2 90000 0")},
 		{title: "no keys", usage: usageWith("", 0)},
@@ -165,6 +173,7 @@ func TestUndeleteScreens(t *testing.T) {
 		{title: "compacted", prefix: "/old/"},
 		{title: "a compacted revision", prefix: "/old/", revisions: Revisions{3, 3}},
 		{title: "a wrong revision", prefix: "/service/", revisions: Revisions{5, 5}},
+		{title: "only keys with a lease", prefix: "/service/demo/l", revisions: Revisions{8, 8}},
 		{title: "one revision", prefix: "/service/", revisions: Revisions{8, 8}},
 		{title: "a range", prefix: "/", revisions: Revisions{1, 99}},
 		{title: "a backup from after the mistake", prefix: "/service/", snapshot: "after.db"},
@@ -184,7 +193,10 @@ func TestUndeleteScreens(t *testing.T) {
 			u := &undelete{Console: c, UndeleteOptions: UndeleteOptions{Options: options, Revisions: test.revisions, Yes: true}, keyspace: k, verdict: new(health.Verdict)}
 			u.answer = &ask.Members{Through: "the proxy at localhost:2379"}
 			u.answer.ClusterID, u.IsForeign, u.connect = 0x6f0216a79109344e, test.isForeign, cluster.connect
-			return u.work(t.Context())
+			if err := u.plan(t.Context()); err != nil || u.State != StatePlanned {
+				return err
+			}
+			return u.finish(t.Context())
 		})
 	}
 	screentest.Compare(t, "../../testdata/screens/undelete.txt", s.String())

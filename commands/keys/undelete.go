@@ -38,9 +38,10 @@ type undelete struct {
 	// connect opens a new connection each time, because the operator may take long to confirm.
 	connect func(context.Context) (transactor, error)
 
-	keyspace *storage.Keyspace
-	verified fs.FileInfo // the file before its verification
-	written  Revisions   // from the first to the last transaction that has created keys
+	keyspace      *storage.Keyspace
+	verified      fs.FileInfo // the file before its verification
+	lacksChecksum bool
+	written       Revisions // from the first to the last transaction that has created keys
 }
 
 // Undelete lists the deletions under a prefix. If the options select keys, it shows the plan, asks for confirmation, and
@@ -49,14 +50,7 @@ func Undelete(ctx context.Context, c *console.Console, target *lookup.Target, op
 	u := &undelete{Console: c, UndeleteOptions: opts}
 	u.connect = func(ctx context.Context) (transactor, error) { return u.connectTo(ctx, target) }
 
-	err := u.askCluster(ctx, target)
-	if err == nil {
-		err = u.readSnapshot(ctx, target)
-	}
-	if err == nil {
-		defer u.keyspace.Close()
-		err = u.work(ctx)
-	}
+	err := u.run(ctx, target)
 
 	if u.Refusals = console.RefusalsOf(err); len(u.Refusals) > 0 {
 		u.State = StateRefused
@@ -65,6 +59,28 @@ func Undelete(ctx context.Context, c *console.Console, target *lookup.Target, op
 		return err
 	}
 	return errors.Join(c.PrintJSON(u.Result), err)
+}
+
+func (u *undelete) run(ctx context.Context, target *lookup.Target) error {
+	if err := u.askCluster(ctx, target); err != nil {
+		return err
+	}
+	if err := u.readSnapshot(ctx, target); err != nil {
+		return err
+	}
+	defer u.keyspace.Close()
+	if err := u.plan(ctx); err != nil || u.State != StatePlanned || u.DryRun {
+		return err
+	}
+
+	// The snapshot and the question may have taken minutes.
+	if err := u.askCluster(ctx, target); err != nil {
+		return err
+	}
+	if err := u.checkRoom(); err != nil {
+		return err
+	}
+	return u.finish(ctx)
 }
 
 func (u *undelete) onlyLists() bool { return u.Snapshot == "" && !u.Revisions.isSet() }
@@ -83,7 +99,7 @@ func (u *undelete) askCluster(ctx context.Context, target *lookup.Target) (err e
 	backUp := prose.F("first keep the history with `%s`", u.backupCommand())
 	switch v := u.verdict; {
 	case !v.HasQuorum():
-		return refusal(backUp+"; then see what to do with `etcdops members`", "the cluster has no quorum")
+		return refusal(backUp+"; then see what to do with `etcdops members`", "no voter with a quorum answers")
 	case v.Has(health.Corrupt), v.Has(health.DataDiffers):
 		return refusal(backUp+"; then see `etcdops help data-differs`", "the members have different data")
 	case v.Has(health.Full) && !u.onlyLists():
@@ -109,7 +125,8 @@ func (u *undelete) readSnapshot(ctx context.Context, target *lookup.Target) erro
 func (u *undelete) open(ctx context.Context, file *os.File) (*storage.Snapshot, error) {
 	u.verified, _ = file.Stat() // the next line reports an error
 	snapshot, err := storage.VerifySnapshot(ctx, file)
-	if err == nil || (errors.Is(err, storage.ErrNoChecksum) && u.Snapshot != "") {
+	u.lacksChecksum = errors.Is(err, storage.ErrNoChecksum)
+	if err == nil || (u.lacksChecksum && u.Snapshot != "") {
 		u.keyspace, err = storage.OpenKeyspace(file)
 	}
 	return snapshot, err
@@ -131,8 +148,8 @@ func (u *undelete) connectTo(ctx context.Context, target *lookup.Target) (transa
 	return direct.OpenKV(ctx, maintenance.Request{Operation: maintenance.Transact, ClusterID: u.answer.ClusterID, URL: voters[0].ClientURL(), User: u.answer.Login})
 }
 
-// work lists the deletions, and takes the steps for the selected keys.
-func (u *undelete) work(ctx context.Context) error {
+// plan lists the deletions and selects the keys. If the state is then StatePlanned, the plan is confirmed, or is a dry run.
+func (u *undelete) plan(ctx context.Context) error {
 	u.Compacted = u.keyspace.Compacted
 	all, err := lastValues(ctx, u.keyspace, u.Prefix, u.Revisions)
 	if err != nil {
@@ -149,16 +166,19 @@ func (u *undelete) work(ctx context.Context) error {
 		err = u.list(all)
 	}
 	switch {
-	case err != nil, len(u.Keys) == 0 && len(u.Deletions) > 0 && !u.Yes: // a script would take the list for a success
+	case err != nil:
 		return err
-	case len(u.Keys) == 0:
-		u.State = StateFailed
-		return u.nothingFound()
+	case len(u.Keys) > 0:
+		return u.confirm(ctx)
+	case len(u.Deletions) > 0 && !u.Yes: // a script would take the list for a success
+		return nil
 	}
+	u.State = StateFailed
+	return u.nothingFound()
+}
 
-	if err := u.plan(ctx); err != nil || u.DryRun {
-		return err
-	}
+// finish creates the keys, and says how that has ended.
+func (u *undelete) finish(ctx context.Context) error {
 	u.State = StateFailed
 	if err := u.failure(ctx, u.create(ctx)); err != nil {
 		return err
@@ -178,20 +198,22 @@ func (u *undelete) findExisting(ctx context.Context, keys []*Key) error {
 	return u.unchanged(err)
 }
 
-// plan shows the plan, and returns an error unless it is confirmed.
-func (u *undelete) plan(ctx context.Context) error {
+// confirm shows the plan, and returns an error unless it is confirmed.
+func (u *undelete) confirm(ctx context.Context) error {
 	u.State = StatePlanned
 	missing := with(u.Keys, Missing)
 	if len(missing) == 0 {
 		return u.ToStderr().Print("", nil, u.idlePage())
 	}
-	if err := u.checkRoom(missing); err != nil {
+	if err := u.checkRoom(); err != nil {
 		return err
 	}
 
 	switch err := u.ToStderr().Print("", nil, u.planPage(missing)); {
 	case err != nil, u.DryRun:
 		return err
+	case !u.Yes && u.Snapshot == "-":
+		return console.WithReason(console.ReasonNotConfirmed, refusal("if the plan is right, add --yes", "standard input has the snapshot, so nobody can be asked"))
 	case !u.Yes:
 		u.Sayf("")
 		return u.Confirm(ctx, "Continue?")
@@ -203,11 +225,11 @@ func (u *undelete) plan(ctx context.Context) error {
 
 // checkRoom returns an error if the keys could raise the alarm NOSPACE, which would stop the writes of all clients. Free pages
 // don't count, because a large value needs several in a row.
-func (u *undelete) checkRoom(keys []*Key) error {
+func (u *undelete) checkRoom() error {
 	const revisionBytes = 40 // of each record
 	var packing storage.Packing
 	var largest int64
-	for _, k := range keys {
+	for _, k := range with(u.Keys, Missing) {
 		packing.Add(k.Size + revisionBytes)
 		largest = max(largest, k.Size)
 	}
@@ -217,7 +239,7 @@ func (u *undelete) checkRoom(keys []*Key) error {
 	needed := packing.Size()*11/10 + copies*(min(recordsInLeaf*largest, packing.Size())+branchBytes)
 
 	for _, m := range u.verdict.Members {
-		if m.DBQuota > 0 && m.DBSize+needed > m.DBQuota {
+		if largest > 0 && m.DBQuota > 0 && m.DBSize+needed > m.DBQuota {
 			return u.noRoom("the keys need about %s, but the file of %s is only %s below its quota", size(needed), m.Name, size(max(m.DBQuota-m.DBSize, 0)))
 		}
 	}

@@ -43,6 +43,8 @@ func (u *undelete) failure(ctx context.Context, err error) error {
 	code, hint := console.ExitHalfway, prose.Text("run this command again: it only creates the keys that are still missing")
 	unknown, tooLarge := len(with(u.Keys, Unknown)), with(u.Keys, TooLarge)
 	switch {
+	case err == nil && len(with(u.Keys, Leased, Rewritten)) == len(u.Keys):
+		return console.Fail(console.ExitFailed, errors.New("none of these keys can be put back"), prose.F("to list the deletions that can be undone: `%s`", u.undeleteCommand()))
 	case err == nil && len(tooLarge) == 0:
 		return nil
 	case err == nil:

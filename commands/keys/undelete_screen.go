@@ -55,14 +55,11 @@ func (u *undelete) list(keys []*Key) error {
 // addDeletions adds the table, and the command for the largest deletion.
 func (u *undelete) addDeletions(page *console.Page) {
 	shown := slices.SortedFunc(slices.Values(u.Deletions), compareDeletions)
-	largest, text := strconv.FormatInt(shown[0].Revision, 10), prose.Text("To put the largest back")
-	if count := len(u.Deletions); count > 1 {
-		text += prose.F(" (for several, use a range such as %d-%d)", u.Deletions[0].Revision, u.Deletions[count-1].Revision)
-	}
+	largest := strconv.FormatInt(shown[0].Revision, 10)
 	const ifAfter = "If the file is from after the mistake, put the largest back"
 	switch {
 	case u.onlyLists():
-		page.Advise(text+":", u.undeleteCommand("--revision", largest))
+		page.Advise("To put the largest back (for several, use --revision N-M):", u.undeleteCommand("--revision", largest))
 	case backup.IsPipe(u.Snapshot):
 		page.Advise(prose.F("%s: add --revision %s", ifAfter, largest))
 	default:
@@ -143,11 +140,17 @@ func (u *undelete) planPage(keys []*Key) console.Page {
 	}
 
 	u.noteSkipped(&page)
-	switch {
-	case !u.Revisions.isSet():
+	if u.Snapshot != "" {
 		page.Note("", "Keys that were deleted on purpose since the file was saved come back too.")
-	case slices.ContainsFunc(keys, func(k *Key) bool { return strings.HasPrefix(string(k.Key), "/registry/") }):
+	}
+	if deletions := len(deletionsOf(keys, u.Prefix)); deletions > 1 {
+		page.Note("", fmt.Sprintf("This undoes %d deletions. Make sure that none of them was on purpose.", deletions))
+	}
+	if u.Revisions.isSet() && slices.ContainsFunc(keys, func(k *Key) bool { return strings.HasPrefix(string(k.Key), "/registry/") }) {
 		page.Note("", "Kubernetes deletes objects again if it had marked them. For those, use a backup from before the mistake.")
+	}
+	if u.lacksChecksum {
+		page.Note("", "The file has no checksum, so damage inside a value can't be noticed.")
 	}
 	if u.Revisions.isSet() && u.Revisions.First <= u.Compacted {
 		page.Note("", u.describeHistory()+" Earlier deletions stay.")
