@@ -64,7 +64,7 @@ func keysOptions(env *Env, c *cli.Context) (keys.Options, error) {
 	file, err := os.Stat(prefix)
 	switch {
 	case c.Args().Len() > 1:
-		return keys.Options{}, console.UsageError("name one prefix; for a file, use --snapshot FILE", "unexpected argument %q", c.Args().Get(1))
+		return keys.Options{}, console.UsageError("name one prefix, and put a flag before any other value, as in --snapshot FILE", "unexpected argument %q", c.Args().Get(1))
 	case c.IsSet("snapshot") && snapshot == "":
 		return keys.Options{}, console.UsageError("name a file, or leave the flag out", "--snapshot is empty")
 	case snapshot == "-" && env.StdinTTY:

@@ -81,7 +81,7 @@ func unpackHint(path string, file *os.File) prose.Text {
 	}
 	for magic, program := range unpackers {
 		if bytes.HasPrefix(head, []byte(magic)) {
-			return prose.F("it is compressed; for a restore, unpack it: `(umask 077; %s >unpacked.db)`; to check it: `%s`",
+			return prose.F("it is compressed; to use it, unpack it: `(umask 077; %s >unpacked.db)`; to check it: `%s`",
 				console.Quote(program[0], program[1], path), checkPipeline(program[0], program[1], path))
 		}
 	}

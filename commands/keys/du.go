@@ -96,19 +96,20 @@ func (d *du) advise(page *console.Page) {
 		page.Note("", fmt.Sprintf("The file of %s has %s, and so %s more to free.", largest.Name, size(largest.DBSize), size(extra)))
 	}
 
-	isFull, gain := slices.Contains(d.snapshot.Alarms, remote.AlarmNoSpace), u.compactGain+extra
-	isLittle := defrag.IsLittleGain(gain, largest.DBSize, isFull)
-	// A compaction always frees a little more than a defragmentation alone, but it can't be undone.
-	compacts := !isLittle && gain > 2*(u.defragGain+extra)
-	if isFull || !isLittle {
-		page.Advice = append(page.Advice, console.Advice{Step: d.defragStep(compacts, isFull, extra)})
-	}
+	isFull := slices.Contains(d.snapshot.Alarms, remote.AlarmNoSpace)
+	isWorthIt := func(gain int64) bool { return !defrag.IsLittleGain(gain, largest.DBSize, isFull) }
+	defragGain, compactGain := u.defragGain+extra, u.compactGain+extra
+	keysTakeMore := compactGain < u.Current || !isWorthIt(compactGain)
 
-	text := prose.Text("For more room, delete keys or raise the quota: see `etcdops help database-full`")
-	if isLittle {
-		text = prose.F("Deleting the history and defragmenting would free about %s. %s", size(gain), text)
+	// A compaction always frees a little more than a defragmentation alone, but it can't be undone.
+	compacts := compactGain > 2*defragGain && isWorthIt(compactGain) && (isFull || !keysTakeMore)
+	smallGain := prose.F("Deleting the history and defragmenting would free about %s. ", size(compactGain))
+	if !keysTakeMore || isFull || isWorthIt(defragGain) {
+		page.Advice = append(page.Advice, console.Advice{Step: d.defragStep(compacts, isFull, extra)})
+		smallGain = ""
 	}
-	if isLittle || gain < u.Current {
+	if keysTakeMore {
+		text := prose.F("%sFor more room, delete keys or raise the quota: see `etcdops help database-full`", smallGain)
 		page.Advice = append(page.Advice, console.Advice{Step: console.Step{Code: stepDeleteKeys, Text: text}})
 	}
 }

@@ -170,6 +170,7 @@ func TestUndeleteScreens(t *testing.T) {
 		{title: "the list", prefix: "/service/"},
 		{title: "the list with TLS", prefix: "/service/", flags: tlsFlags},
 		{title: "an odd prefix", prefix: "-"},
+		{title: "a wildcard", prefix: "/service/*"},
 		{title: "compacted", prefix: "/old/"},
 		{title: "a compacted revision", prefix: "/old/", revisions: Revisions{3, 3}},
 		{title: "a wrong revision", prefix: "/service/", revisions: Revisions{5, 5}},

@@ -11,7 +11,6 @@ import (
 
 	"etcdops/commands/backup"
 	"etcdops/commands/console"
-	"etcdops/discover/prose"
 )
 
 // The rows of the tables. With a file, the list and the plan share a screen.
@@ -31,6 +30,10 @@ func (u *undelete) list(keys []*Key) error {
 	page := console.Page{Verdict: console.Textf("%s %s", console.Counted(int64(len(u.Deletions)), "deletion"), history), Origin: u.origin()}
 	if leased := where(keys, func(k *Key) bool { return k.Outcome == Leased && k.DeletedIn != 0 }); len(leased) > 0 && u.onlyLists() {
 		page.Note("", fmt.Sprintf("%s had a lease, and can't be put back.", console.Counted(int64(len(leased)), "deleted key")))
+	}
+
+	if len(keys) == 0 {
+		page.Note("", "No current key has this prefix either. Wildcards don't work, and slashes count.")
 	}
 
 	switch {
@@ -56,14 +59,13 @@ func (u *undelete) list(keys []*Key) error {
 func (u *undelete) addDeletions(page *console.Page) {
 	shown := slices.SortedFunc(slices.Values(u.Deletions), compareDeletions)
 	largest := strconv.FormatInt(shown[0].Revision, 10)
-	const ifAfter = "If the file is from after the mistake, put the largest back"
 	switch {
 	case u.onlyLists():
 		page.Advise("To put the largest back (for several, use --revision N-M):", u.undeleteCommand("--revision", largest))
-	case backup.IsPipe(u.Snapshot):
-		page.Advise(prose.F("%s: add --revision %s", ifAfter, largest))
+	case backup.IsPipe(u.Snapshot), len(with(u.Keys, Missing)) > 0: // the plan below is probably what is meant
+		page.Advise("Only if the file is from after the mistake, add --revision with one of these.")
 	default:
-		page.Advise(ifAfter+":", u.undeleteCommand("--revision", largest, "--snapshot", u.Snapshot))
+		page.Advise("If the file is from after the mistake, put the largest back:", u.undeleteCommand("--revision", largest, "--snapshot", u.Snapshot))
 	}
 
 	otherLines := 4 // the heading, and a note
@@ -110,13 +112,13 @@ func (u *undelete) describeHistory() string {
 // nothingFound returns the error for options that select no key.
 func (u *undelete) nothingFound() error {
 	if !u.Revisions.isSet() {
-		return console.Fail(console.ExitFailed, fmt.Errorf("the file has no current key under %s", u.Prefix.short()), "use an earlier backup, or add --revision for one of the file's own deletions; `etcdops du --snapshot FILE` shows its prefixes")
+		return console.Fail(console.ExitFailed, fmt.Errorf("the file has no current key under %s", u.Prefix.short()), "check the prefix, which has no wildcards, with `etcdops du --snapshot FILE`; or use an earlier backup; or add --revision for one of the file's own deletions")
 	}
 	if u.Revisions.First <= u.Compacted {
 		return console.Fail(console.ExitFailed, fmt.Errorf("the history is compacted up to revision %d, and has no deletion under %s in %s", u.Compacted, u.Prefix.short(), u.Revisions),
 			"name a backup from before the compaction with --snapshot FILE; if it is also from before the deletion, leave --revision out")
 	}
-	return console.Fail(console.ExitFailed, fmt.Errorf("the history ends at revision %d, and has no deletion under %s in %s", u.keyspace.Revision, u.Prefix.short(), u.Revisions),
+	return console.Fail(console.ExitFailed, fmt.Errorf("the history up to revision %d has no deletion under %s in %s", u.keyspace.Revision, u.Prefix.short(), u.Revisions),
 		"leave --revision out, to list the deletions, or for a backup from before the mistake")
 }
 
