@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
@@ -19,7 +20,7 @@ import (
 // the members set the pace.
 const (
 	maxBatchKeys  = 100
-	maxBatchBytes = 512 << 10
+	maxBatchBytes = 1 << 20
 )
 
 // transactor sends transactions to the cluster.
@@ -30,7 +31,7 @@ type transactor interface {
 
 // markExisting gives an outcome to the keys that the cluster has.
 func markExisting(ctx context.Context, kv transactor, keys []*Key, outcome Outcome) error {
-	return inBatches(ctx, keys, func(batch []*Key) error {
+	return inBatches(ctx, keys, math.MaxInt64, func(batch []*Key) error {
 		txn := new(pb.TxnRequest)
 		for _, k := range batch {
 			count := &pb.RangeRequest{Key: []byte(k.Key), CountOnly: true}
@@ -67,14 +68,15 @@ func (u *undelete) create(ctx context.Context) error {
 
 // createMissing creates the keys that are still missing, and never changes any other. It writes their names and values to progress.
 func (u *undelete) createMissing(ctx context.Context, kv transactor, progress io.Writer) error {
-	return inBatches(ctx, with(u.Keys, Missing), func(batch []*Key) error {
+	return inBatches(ctx, with(u.Keys, Missing), maxBatchBytes, func(batch []*Key) error {
 		if u.isOverwritten() {
 			return errors.New("the file has been overwritten since it was verified")
 		}
 		// A signal lets the transaction end, so that its outcome is known.
 		err := u.createBatch(context.WithoutCancel(ctx), kv, batch)
 		for _, k := range with(batch, Created) {
-			_, _ = progress.Write(append([]byte(k.Key), k.value...)) // it only counts
+			_, _ = progress.Write([]byte(k.Key)) // it only counts
+			_, _ = progress.Write(k.value)
 		}
 		return err
 	})
@@ -124,11 +126,11 @@ func createIfMissing(keys []*Key) *pb.TxnRequest {
 }
 
 // inBatches calls send for one part of the keys after another. It halves a part that is too large for us, or for the member.
-func inBatches(ctx context.Context, keys []*Key, send func(batch []*Key) error) error {
+func inBatches(ctx context.Context, keys []*Key, maxBytes int64, send func(batch []*Key) error) error {
 	if len(keys) == 0 || ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if len(keys) == 1 || (len(keys) <= maxBatchKeys && sizeOf(keys) <= maxBatchBytes) {
+	if len(keys) == 1 || (len(keys) <= maxBatchKeys && sizeOf(keys) <= maxBytes) {
 		switch err := send(keys); {
 		case !isTooLarge(err):
 			return err
@@ -138,10 +140,10 @@ func inBatches(ctx context.Context, keys []*Key, send func(batch []*Key) error) 
 		}
 	}
 
-	if err := inBatches(ctx, keys[:len(keys)/2], send); err != nil {
+	if err := inBatches(ctx, keys[:len(keys)/2], maxBytes, send); err != nil {
 		return err
 	}
-	return inBatches(ctx, keys[len(keys)/2:], send)
+	return inBatches(ctx, keys[len(keys)/2:], maxBytes, send)
 }
 
 // isTooLarge reports whether a member has refused a request because of --max-txn-ops or --max-request-bytes. Far above the

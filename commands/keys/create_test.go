@@ -107,7 +107,7 @@ func TestCreate(t *testing.T) {
 		err     error
 	}{
 		"small keys":      {keys: missingKeys(400, 10), want: map[Outcome]int{Created: 400}, writes: 4},
-		"large values":    {keys: missingKeys(8, 200_000), want: map[Outcome]int{Created: 8}, writes: 4},
+		"large values":    {keys: missingKeys(8, 400_000), want: map[Outcome]int{Created: 8}, writes: 4},
 		"few operations":  {keys: missingKeys(100, 10), cluster: fakeCluster{maxOps: 30}, want: map[Outcome]int{Created: 100}, writes: 4},
 		"one key is back": {keys: missingKeys(100, 10), cluster: fakeCluster{keys: map[string]string{"/k/7": "new"}}, want: map[Outcome]int{Created: 99, Returned: 1}, writes: 1},
 		"one key is too large": {

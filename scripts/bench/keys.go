@@ -54,9 +54,12 @@ func keysLoad(name string, databases ...database) *workload {
 		)
 	}
 	for _, larger := range databases[1:] {
+		// The time of du has no fixed part, and its table of keys outgrows the processor's cache, so linear work takes more
+		// than ten times as long. So does the download alone.
+		growth := map[string]float64{duOfFile: 15, duOfCluster: 15, undeleteKeys: 10}
 		for _, step := range []string{duOfFile, duOfCluster, undeleteKeys} {
 			load.limits = append(load.limits,
-				limit{variant: larger.variant(step), metric: keysTime, atMost: 10, of: databases[0].variant(step)},
+				limit{variant: larger.variant(step), metric: keysTime, atMost: growth[step], of: databases[0].variant(step)},
 				limit{variant: larger.variant(step), metric: keysHeap, atMost: 10, of: databases[0].variant(step)},
 			)
 		}
