@@ -91,6 +91,21 @@ func TestKeyspaceWithEndlessTree(t *testing.T) {
 	}
 }
 
+func TestKeyspaceAfterRecovery(t *testing.T) {
+	t.Parallel()
+	file := fileWith(t, databaseOf(t, []record{{"a", 2, 1}, {"a", 3, 0}}, compaction{}))
+	check(t, raiseRevision(file.Name(), 1000))
+	k, err := OpenKeyspace(file)
+	check(t, err)
+	defer k.Close()
+
+	var revisions []int64
+	check(t, k.Walk(t.Context(), func(r *Record) { revisions = append(revisions, r.Revision) }))
+	if k.Compacted != 1000 || !slices.Equal(revisions, []int64{3, 2}) {
+		t.Errorf("got the revisions %v, compacted up to %d", revisions, k.Compacted)
+	}
+}
+
 func TestWalkEndsWithItsContext(t *testing.T) {
 	t.Parallel()
 	database, _ := fullDatabase(t, func(func(backend.Bucket, []byte, []byte)) {})
