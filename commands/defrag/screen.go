@@ -80,7 +80,7 @@ func (r *run) describeSteps() string {
 func (r *run) describeRisk(risk Risk) string {
 	switch risk {
 	case RiskHistory:
-		return "The history is lost: deleted keys then only come back from a backup, and watches that are behind must read their keys again."
+		return "The history is lost, so undelete needs a backup, and lagging watches fail."
 	case RiskHandOver:
 		return r.pending().Leader().Name + " first hands over the leadership, so a few writes may fail at that moment."
 	case RiskNoLock:
