@@ -18,6 +18,15 @@ func checkPages(tx *bolt.Tx) error {
 	return nil
 }
 
+// The layout of a page, as in bbolt's internal/common/page.go. A table of elements follows the header.
+const (
+	flagsAt, countAt, overflowAt = 8, 10, 12
+	headerSize, elementSize      = 16, 16
+	leafFlag                     = 2
+)
+
+var order = binary.NativeEndian
+
 // treeSize returns the bytes in a bucket's pages. It is an error if they form a loop, which a cursor would never leave, and
 // which bbolt's own functions only find by ending the process. Other damage causes a panic: see catchDamage.
 func treeSize(bucket *bolt.Bucket) (size int64, _ error) {
@@ -26,10 +35,8 @@ func treeSize(bucket *bolt.Bucket) (size int64, _ error) {
 	}
 	info := bucket.Tx().DB().Info()
 	file, pageSize := unsafe.Slice((*byte)(unsafe.Add(nil, info.Data)), bucket.Tx().Size()), int64(info.PageSize)
+	hasBuckets := bucket.Root() == bucket.Tx().Cursor().Bucket().Root()
 
-	// The layout is that of Page and branchPageElement in bbolt's internal/common/page.go.
-	const flagsAt, countAt, overflowAt, firstChildAt, childSize, leafFlag = 8, 10, 12, 24, 16, 2
-	order := binary.NativeEndian
 	for todo := []uint64{uint64(bucket.Root())}; len(todo) > 0; {
 		page := file[int64(todo[len(todo)-1])*pageSize:]
 		todo = todo[:len(todo)-1]
@@ -41,10 +48,36 @@ func treeSize(bucket *bolt.Bucket) (size int64, _ error) {
 			return 0, errUnreadable
 		}
 		for n := 0; n < count && !isLeaf; n++ {
-			todo = append(todo, order.Uint64(page[firstChildAt+n*childSize:]))
+			const childAt = 8
+			todo = append(todo, order.Uint64(page[headerSize+n*elementSize+childAt:]))
+		}
+		if isLeaf && hasBuckets {
+			checkInlineBounds(page)
 		}
 	}
 	return size, nil
+}
+
+// checkInlineBounds panics if a record lies outside its inline bucket, in a leaf with buckets. bbolt copies such a bucket to
+// the heap, where a wrong pointer can end the process.
+func checkInlineBounds(leaf []byte) {
+	const bucketHeaderSize = 16 // it begins with the root's page, which is 0 for an inline bucket
+	for _, bucket := range valuesIn(leaf) {
+		if page := bucket[bucketHeaderSize:]; order.Uint64(bucket) == 0 {
+			valuesIn(page)
+		}
+	}
+}
+
+// valuesIn returns the values in a leaf. It panics if one lies outside.
+func valuesIn(leaf []byte) (values [][]byte) {
+	const positionAt, keySizeAt, valueSizeAt = 4, 8, 12
+	for n := range int(order.Uint16(leaf[countAt:])) {
+		element := leaf[headerSize+n*elementSize:]
+		size := order.Uint32(element[valueSizeAt:])
+		values = append(values, element[order.Uint32(element[positionAt:]):][order.Uint32(element[keySizeAt:]):][:size:size])
+	}
+	return values
 }
 
 // checkInlineBucket checks a small bucket that is stored in its parent's page, which bbolt's check skips. Unless that is

@@ -78,7 +78,7 @@ func TestKeyspaceOfDamagedFile(t *testing.T) {
 
 func TestKeyspaceWithEndlessTree(t *testing.T) {
 	t.Parallel()
-	const countAt, firstChildAt, childSize = 10, 24, 16
+	const firstChildAt, childSize = 24, 16
 	database, pages := fullDatabase(t, func(func(backend.Bucket, []byte, []byte)) {})
 	branch := pages["branch"][0]
 	count := int(binary.NativeEndian.Uint16(database[branch*pageSize+countAt:]))
