@@ -34,13 +34,14 @@ func markExisting(ctx context.Context, kv transactor, keys []*Key, outcome Outco
 	return inBatches(ctx, keys, math.MaxInt64, func(batch []*Key) error {
 		txn := new(pb.TxnRequest)
 		for _, k := range batch {
-			count := &pb.RangeRequest{Key: []byte(k.Key), CountOnly: true}
-			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: count}})
+			read := &pb.RangeRequest{Key: []byte(k.Key), KeysOnly: true}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: read}})
 		}
 		response, err := kv.Txn(ctx, txn)
 		for i, answer := range response.GetResponses() {
-			if answer.GetResponseRange().GetCount() > 0 {
+			if found := answer.GetResponseRange().GetKvs(); len(found) > 0 {
 				batch[i].Outcome = outcome
+				batch[i].createdIn = found[0].GetCreateRevision()
 			}
 		}
 		return err

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -49,13 +50,13 @@ func (f *fakeCluster) Txn(ctx context.Context, txn *pb.TxnRequest) (*pb.TxnRespo
 
 	response := &pb.TxnResponse{Succeeded: true}
 	for _, op := range txn.GetSuccess() {
-		counted := new(pb.RangeResponse)
+		found := new(pb.RangeResponse)
 		if put := op.GetRequestPut(); put != nil {
 			f.keys[string(put.GetKey())] = string(put.GetValue())
 		} else if _, exists := f.keys[string(op.GetRequestRange().GetKey())]; exists {
-			counted.Count = 1
+			found.Kvs = []*mvccpb.KeyValue{{CreateRevision: 1}}
 		}
-		response.Responses = append(response.Responses, &pb.ResponseOp{Response: &pb.ResponseOp_ResponseRange{ResponseRange: counted}})
+		response.Responses = append(response.Responses, &pb.ResponseOp{Response: &pb.ResponseOp_ResponseRange{ResponseRange: found}})
 	}
 	if len(txn.GetCompare()) == 0 {
 		return response, nil

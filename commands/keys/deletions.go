@@ -20,7 +20,8 @@ type Key struct {
 	DeletedIn int64   `json:"deleted_in,omitempty"` // the revision of its last change, if that is a deletion
 	Outcome   Outcome `json:"outcome"`
 
-	value []byte // a part of the mapped file
+	value     []byte // a part of the mapped file
+	createdIn int64  // the revision in which the cluster has created it, if the cluster has it
 	// wasSelected means that one of its deletions is in the selected revisions, whether or not that is its last change.
 	wasSelected bool
 }

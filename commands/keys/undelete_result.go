@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -45,6 +46,8 @@ func (u *undelete) failure(ctx context.Context, err error) error {
 	switch {
 	case err == nil && len(with(u.Keys, Leased, Rewritten)) == len(u.Keys):
 		return console.Fail(console.ExitFailed, errors.New("none of these keys can be put back"), prose.F("to list the deletions that can be undone: `%s`", u.undeleteCommand()))
+	case err == nil && u.Yes && u.mayBeTooLate():
+		return console.Fail(console.ExitFailed, errors.New("no key was put back, and the file may be from after the mistake"), "add --revision for one of the file's own deletions, or use an earlier backup")
 	case err == nil && len(tooLarge) == 0:
 		return nil
 	case err == nil:
@@ -65,6 +68,15 @@ func (u *undelete) failure(ctx context.Context, err error) error {
 		done += fmt.Sprintf(", and perhaps %d more", unknown)
 	}
 	return console.Fail(code, fmt.Errorf("%w; %s", err, done), hint)
+}
+
+// mayBeTooLate reports whether the file has deletions of its own, and none of its keys has had to come back. After an earlier
+// run, the keys that it has created are newer than the file.
+func (u *undelete) mayBeTooLate() bool {
+	wasLost := func(k *Key) bool {
+		return k.Outcome == Created || k.Outcome == TooLarge || k.createdIn > u.keyspace.Revision
+	}
+	return len(u.Deletions) > 0 && !slices.ContainsFunc(u.Keys, wasLost)
 }
 
 // unchanged adds an exit code and a hint to the error of a call before the first change. err may be nil.
