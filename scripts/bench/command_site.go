@@ -3,11 +3,14 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -18,6 +21,10 @@ const (
 
 	// linkSettleTime is how long etcd's own probes of the peers need to report a dead link.
 	linkSettleTime = 16 * time.Second
+
+	// tlsPort is where the members of a situation with TLS speak https. This program still uses http, at 2379.
+	tlsPort  = ":3379"
+	tlsFlags = "--listen-client-urls http://HOST:2379,https://HOST" + tlsPort + " --advertise-client-urls https://HOST" + tlsPort + serveTLS
 )
 
 // site is a situation that has been set up.
@@ -28,16 +35,37 @@ type site struct {
 	client  *clientv3.Client // for m1
 	proxies []*variant
 	callers []caller
+	figures map[cell][]float64 // of the rounds of the current command
 }
 
 // caller is a variant of the commands load.
 type caller struct {
-	name    string
-	program string // the beginning of its command lines, with their variables
+	name      string
+	machine   machine // where it runs
+	variables string
+	program   string // the path
+}
+
+// isByHand reports whether the caller uses etcd's own tools.
+func (c caller) isByHand() bool { return c.name == etcdctl }
+
+// command returns a command line for the lab. HOST in args is the address of the caller's machine.
+func (c caller) command(args string) string {
+	return strings.Join([]string{c.variables, c.machine.enter, c.program, strings.ReplaceAll(args, "HOST", c.machine.host)}, " ")
 }
 
 // start starts and fills the cluster, makes m1 the leader, starts the proxy, and does the damage.
 func (s situation) start(ctx context.Context, l *lab) (*site, error) {
+	if s.tls {
+		var hosts []string
+		for n := range s.members {
+			hosts = append(hosts, machineHost(n+1))
+		}
+		if _, err := l.makeCerts(hosts); err != nil {
+			return nil, err
+		}
+		l.machineFlags = tlsFlags
+	}
 	members, err := l.startOnMachines(ctx, make([]time.Duration, s.members)...)
 	if err != nil {
 		return nil, err
@@ -68,41 +96,73 @@ func (s *site) fill(ctx context.Context) error {
 	if err := s.data.fill(ctx, s.cluster[0]); err != nil {
 		return err
 	}
+	if s.rows&changes != 0 {
+		if err := s.outgrowLog(ctx); err != nil {
+			return err
+		}
+	}
 	_, err := s.client.Put(ctx, siteKey, siteValue)
 	return err
+}
+
+// outgrowLog writes more entries than etcd keeps for a slow follower, which is 5,000. A new member then gets a
+// snapshot, as in any cluster that has been in use.
+func (s *site) outgrowLog(ctx context.Context) error {
+	const writers, putsEach = 50, 110
+	errs := make([]error, writers)
+	var all sync.WaitGroup
+	for i := range errs {
+		all.Go(func() {
+			for n := 0; n < putsEach && errs[i] == nil; n++ {
+				_, errs[i] = s.client.Put(ctx, siteKey, siteValue)
+			}
+		})
+	}
+	all.Wait()
+	return cmp.Or(errs...)
 }
 
 func (s *site) awaitLeader(ctx context.Context) error {
 	return s.lab.until(ctx, func(ctx context.Context) error { return makeLeader(ctx, s.cluster[0], s.cluster) })
 }
 
-// addCallers adds etcdctl and each version of etcdops. A version gets a proxy of its own, unless the situation has none.
-func (s *site) addCallers(ctx context.Context) error {
+// addCallers adds each version of etcdops, on a machine of its own, and etcdctl on the last of these.
+// A version gets a proxy, unless the situation has none.
+func (s *site) addCallers(ctx context.Context) (err error) {
+	if err := s.lab.linkTools(); err != nil {
+		return err
+	}
 	versions := []string{ours}
 	if s.lab.programs[before] != "" {
 		versions = []string{before, ours}
 	}
+	var c caller
 	endpoint := s.cluster[0]
-	for _, version := range versions {
-		variables := "PATH=/nonexistent" // so that "etcdops etcdctl" runs the built-in one
-		if s.noProxy {
-			variables += " ETCD_INITIAL_CLUSTER=" + s.lab.cluster
-		} else {
-			proxy, err := s.lab.startProxy(ctx, s.cluster[0], version, commands[version]+" --listen-metrics-urls http://HOST:2381")
-			if err != nil {
+	for i, version := range versions {
+		// Without a PATH, "etcdops etcdctl" runs the built-in one.
+		c = caller{name: version, variables: "PATH=/nonexistent", program: s.lab.programs[version]}
+		if c.machine, err = s.lab.startMachine(ctx, s.members+1+i, s.roundTrip); err != nil {
+			return err
+		}
+		switch {
+		case s.tls: // the command lines name a member
+		case s.noProxy:
+			c.variables += " ETCD_INITIAL_CLUSTER=" + s.lab.cluster
+		default:
+			args := strings.TrimPrefix(commands[ours], ours) + " --listen-metrics-urls http://HOST:2381"
+			if endpoint, err = s.lab.startProxyAt(ctx, c.machine.host, s.cluster[0], version, c.command(args)); err != nil {
 				return err
 			}
-			s.proxies = append(s.proxies, proxy)
-			endpoint = proxy
+			s.proxies = append(s.proxies, endpoint)
 		}
-		// A command finds the machine's only proxy by itself, but must be told which of two it should ask.
+		// The machines share their files. A command finds the only proxy by itself, but must be told which of two it should ask.
 		if !s.noProxy && len(versions) > 1 {
-			variables += " ETCD_DATA_DIR=" + version + ".etcd"
+			c.variables += " ETCD_DATA_DIR=" + version + ".etcd"
 		}
-		s.callers = append(s.callers, caller{version, variables + " " + version})
+		s.callers = append(s.callers, c)
 	}
-	s.callers = append(s.callers, caller{etcdctl, "ETCDCTL_ENDPOINTS=" + endpoint.url() + " built-in-etcdctl"})
-	return s.lab.linkTools()
+	s.callers = append(s.callers, caller{etcdctl, c.machine, "ETCDCTL_ENDPOINTS=" + endpoint.url(), s.lab.programs["built-in-etcdctl"]})
+	return nil
 }
 
 func (s *site) doDamage(ctx context.Context) error {
@@ -153,11 +213,10 @@ func (s *site) cutLink(ctx context.Context, leader, m *variant) error {
 	return s.awaitLeader(ctx)
 }
 
-// dropInput makes a running member's machine drop the arriving packets that match an nftables expression.
+// dropInput makes a member's machine drop the arriving packets that match an nftables expression.
 func dropInput(ctx context.Context, m *variant, match string) error {
 	rules := "table ip bench { chain input { type filter hook input priority 0; " + match + " drop; }; }"
-	_, err := output(ctx, "nsenter", "--target", strconv.Itoa(m.etcd.Process.Pid), "--net", "nft", rules)
-	return err
+	return runAll(ctx, m.machine.enter+" nft "+rules)
 }
 
 // awaitProxies blocks until each proxy uses exactly the members that run.
@@ -190,5 +249,13 @@ func (s *site) wasteSpace(ctx context.Context) error {
 		return err
 	}
 	_, err = s.client.Compact(ctx, deleted.Header.Revision, clientv3.WithCompactPhysical())
+	return err
+}
+
+// remove deletes files and directories of the lab.
+func (s *site) remove(names ...string) (err error) {
+	for _, name := range names {
+		err = errors.Join(err, os.RemoveAll(filepath.Join(s.lab.dir, name)))
+	}
 	return err
 }

@@ -3,11 +3,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -15,13 +19,17 @@ const (
 	commandsLoad = "commands"
 	etcdctl      = "etcdctl" // the variant that the commands are compared with
 
+	// runsSuffix makes the metric that counts the runs behind a median.
+	runsSuffix = ", runs"
+
 	// commandTimeout ends a command that hangs.
 	commandTimeout = 3 * time.Minute
 )
 
 // commandLoads returns the load "commands", and a load such as "commands-base" for each situation alone.
 func commandLoads() []*workload {
-	all := []*workload{commandLoad(commandsLoad, allSituations()...)}
+	usual := slices.DeleteFunc(allSituations(), func(s situation) bool { return s.extra })
+	all := []*workload{commandLoad(commandsLoad, usual...)}
 	for _, s := range allSituations() {
 		one := commandLoad(s.load(), s)
 		one.extra = true
@@ -34,15 +42,15 @@ func commandLoads() []*workload {
 func commandLoad(name string, situations ...situation) *workload {
 	load := &workload{
 		name:    name,
-		summary: "Milliseconds from the start of a command to its exit: etcdops / etcdctl. Slow commands get fewer rounds",
+		summary: "Milliseconds from the start of a command to its exit, unless the row counts something: etcdops / etcdctl. Slow commands get fewer rounds",
 		run:     func(ctx context.Context, l *lab, r *result) error { return timeSituations(ctx, l, r, situations) },
 		table:   func(r *result) string { return commandTable(r, situations) },
 		rounds:  11, time: 5 * time.Second, keepLimits: true,
 	}
 	for _, s := range situations {
 		for _, c := range s.commands() {
-			if goal, ok := c.goals[s.damage]; ok {
-				goal.metric = s.metric(c)
+			if goal, ok := c.goals[s.damage]; ok && (c.goalsIn == nil || slices.Contains(c.goalsIn, s.name)) {
+				goal.metric = s.metric(c.name)
 				load.limits = append(load.limits, goal)
 			}
 		}
@@ -64,7 +72,7 @@ func timeSituations(ctx context.Context, l *lab, r *result, situations []situati
 	return nil
 }
 
-// measure runs in a network namespace, which is the machine of the commands and the proxy.
+// measure runs in a network namespace, which routes the packets between the machines.
 func (s situation) measure(ctx context.Context, l *lab, r *result) error {
 	site, err := s.start(ctx, l)
 	if err != nil {
@@ -78,64 +86,106 @@ func (s situation) measure(ctx context.Context, l *lab, r *result) error {
 	return nil
 }
 
-// measure lets the variants take turns to run a command, and adds the median time of each.
+// cell is a place for a figure in a situation's column.
+type cell struct{ row, caller string }
+
+// measure lets the variants take turns to run a command, and adds the median of each figure.
 // No further round begins after r.time, so a slow command gets few.
 func (s *site) measure(ctx context.Context, r *result, c timedCommand) error {
-	times := map[string][]float64{}
+	s.figures = map[cell][]float64{}
 	began := time.Now()
 	for range r.rounds {
 		for _, caller := range s.callers {
-			call := c.ours
-			if caller.name == etcdctl {
-				call = c.theirs
-			}
-			if call.args == "" {
-				continue
-			}
-			if c.prepare != nil {
-				if err := c.prepare(s, ctx); err != nil {
-					return fmt.Errorf("prepare: %w", err)
-				}
-			}
-			took, err := s.timeCall(ctx, caller, call)
-			if err != nil {
+			if err := s.takeTurn(ctx, caller, c); err != nil {
 				return fmt.Errorf("%s: %w", caller.name, err)
 			}
-			times[caller.name] = append(times[caller.name], milliseconds(took))
 		}
-		if time.Since(began) > r.time {
+		if time.Since(began) > cmp.Or(c.span, 1)*r.time {
 			break
 		}
 	}
-	for name, values := range times {
-		r.add(name, s.metric(c), median(values))
+	for cell, values := range s.figures {
+		r.add(cell.caller, s.metric(cell.row), median(values))
+		r.add(cell.caller, s.metric(cell.row)+runsSuffix, float64(len(values)))
 	}
 	return nil
 }
 
+// takeTurn runs a command once, and records its figures.
+func (s *site) takeTurn(ctx context.Context, caller caller, c timedCommand) error {
+	if c.steps != nil {
+		return c.steps(s, ctx, caller)
+	}
+	call := c.ours
+	if caller.isByHand() {
+		call = c.theirs
+	}
+	if call.args == "" {
+		return nil
+	}
+	if c.prepare != nil {
+		if err := c.prepare(s, ctx); err != nil {
+			return fmt.Errorf("prepare: %w", err)
+		}
+	}
+	done, err := s.timeCall(ctx, caller, call)
+	s.record(caller, c.name, milliseconds(done.took))
+	return err
+}
+
+func (s *site) record(c caller, row string, figure float64) {
+	s.figures[cell{row, c.name}] = append(s.figures[cell{row, c.name}], figure)
+}
+
+// timing is the result of a call.
+type timing struct {
+	took    time.Duration
+	planned time.Duration // when the call's plan was shown
+	printed []byte
+}
+
 // timeCall runs a program once. It fails unless the exit code and the output are right for the situation.
-func (s *site) timeCall(ctx context.Context, caller caller, c call) (time.Duration, error) {
+func (s *site) timeCall(ctx context.Context, caller caller, c call) (t timing, err error) {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	began := time.Now()
-	p, err := s.lab.start(ctx, "command", caller.program+" "+c.args)
+	p, err := s.lab.start(ctx, "command", caller.command(c.args))
 	if err != nil {
-		return 0, err
+		return t, err
+	}
+	if c.plan != "" {
+		p.awaitOutput(regexp.MustCompile(c.plan))
+		t.planned = time.Since(began)
 	}
 	<-p.done
-	took := time.Since(began)
+	t.took = time.Since(began)
 
 	s.lab.kill(p) // the lab would take an expected exit code of 1 for a failure
-	printed, err := os.ReadFile(p.log)
+	t.printed, err = os.ReadFile(p.log)
 	if err := errors.Join(err, os.Remove(p.log)); err != nil {
-		return 0, err
+		return t, err
 	}
 	code, pattern := c.expected(s.damage)
-	if p.ProcessState.ExitCode() != code || !regexp.MustCompile(pattern).Match(printed) {
+	pattern = strings.ReplaceAll(pattern, "MEMBERS", strconv.Itoa(s.members))
+	if p.ProcessState.ExitCode() != code || !regexp.MustCompile(pattern).Match(t.printed) {
 		// Only the end of this error is shown outside the namespace.
-		return 0, fmt.Errorf("%.1500s\n%q: %v; want exit status %d and output that matches %s", printed, c.args, p.ProcessState, code, pattern)
+		return t, fmt.Errorf("%.1500s\n%q: %v; want exit status %d and output that matches %s", t.printed, c.args, p.ProcessState, code, pattern)
 	}
-	return took, nil
+	if !regexp.MustCompile(c.plan).Match(t.printed) {
+		return t, fmt.Errorf("%.1500s\n%q: no plan matches %s", t.printed, c.args, c.plan)
+	}
+	return t, nil
+}
+
+// awaitOutput blocks until the process has printed a match, or has ended.
+func (p *process) awaitOutput(pattern *regexp.Regexp) {
+	for !pattern.Match(p.endOfLog()) {
+		select {
+		case <-p.done:
+			return
+		case <-time.After(10 * time.Millisecond):
+		}
+	}
 }
 
 // commandTable returns a table with a column for each situation. With -against, each cell ends with the older time.
@@ -146,13 +196,13 @@ func commandTable(r *result, situations []situation) string {
 	}
 	var rows [][]string
 	for _, c := range allTimedCommands() {
-		row := []string{c.name, ""}
+		row := []string{c.name, c.byHand}
 		if c.theirs.args != "" {
 			row[1] = "`" + c.theirs.args + "`"
 		}
 		isMeasured := false
 		for _, s := range situations {
-			cell := commandCell(r, s.metric(c))
+			cell := commandCell(r, s.metric(c.name), c.showRuns)
 			row = append(row, cell)
 			isMeasured = isMeasured || cell != ""
 		}
@@ -163,11 +213,19 @@ func commandTable(r *result, situations []situation) string {
 	return table(header, rows)
 }
 
-func commandCell(r *result, metric string) (cell string) {
-	for _, part := range []struct{ variant, format string }{{ours, "%.0f"}, {etcdctl, " / %.0f"}, {before, " (before: %.0f)"}} {
-		if len(r.values(part.variant, metric)) > 0 {
-			cell += fmt.Sprintf(part.format, r.median(part.variant, metric))
+func commandCell(r *result, metric string, showRuns bool) (cell string) {
+	for _, part := range []struct{ variant, format string }{{ours, "%s"}, {etcdctl, " / %s"}, {before, " (before: %s)"}} {
+		if len(r.values(part.variant, metric)) == 0 {
+			continue
 		}
+		figure := fmt.Sprintf("%.0f", r.median(part.variant, metric))
+		if showRuns {
+			figure += fmt.Sprintf(" ×%.0f", r.median(part.variant, metric+runsSuffix))
+		}
+		cell += fmt.Sprintf(part.format, figure)
+	}
+	if strings.HasPrefix(cell, " ") { // etcdops has no figure
+		return "–" + cell
 	}
 	return cell
 }

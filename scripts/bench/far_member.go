@@ -194,12 +194,13 @@ func (l *lab) startOnMachines(ctx context.Context, roundTrips ...time.Duration) 
 	l.cluster = strings.Join(cluster, ",")
 	for i, m := range machines {
 		name := fmt.Sprintf("m%d", i+1)
-		command := fmt.Sprintf("%s %s etcd %s --listen-peer-urls http://HOST:2380 --initial-cluster %s", m.enter, l.programs["etcdops"], memberFlags, l.cluster)
+		command := fmt.Sprintf("%s %s etcd %s --listen-peer-urls http://HOST:2380 --initial-cluster %s %s",
+			m.enter, l.programs["etcdops"], memberFlags, l.cluster, l.machineFlags)
 		p, err := l.start(ctx, name, expand(command, name, m.host))
 		if err != nil {
 			return nil, err
 		}
-		members = append(members, &variant{address: m.host + ":2379", etcd: p})
+		members = append(members, &variant{address: m.host + ":2379", etcd: p, machine: m})
 	}
 	return members, l.awaitAll(ctx, members)
 }
@@ -210,7 +211,10 @@ type machine struct {
 	enter string // the command that runs a program on it
 }
 
-// startMachine makes machine n. Its address is 10.56.n.2, and this end of its link has 10.56.n.1.
+// machineHost returns the IP address of machine n.
+func machineHost(n int) string { return fmt.Sprintf("10.56.%d.2", n) }
+
+// startMachine makes machine n. This end of its link has the address 10.56.n.1.
 func (l *lab) startMachine(ctx context.Context, n int, roundTrip time.Duration) (m machine, err error) {
 	here, there, subnet := fmt.Sprint("to", n), fmt.Sprint("from", n), fmt.Sprintf("10.56.%d.", n)
 	holder, err := l.start(ctx, fmt.Sprint("machine", n), "unshare --net sleep infinity")
@@ -229,7 +233,7 @@ func (l *lab) startMachine(ctx context.Context, n int, roundTrip time.Duration) 
 	if err != nil {
 		return m, err
 	}
-	m = machine{host: subnet + "2", enter: fmt.Sprintf("nsenter --target %d --net", pid)}
+	m = machine{host: machineHost(n), enter: fmt.Sprintf("nsenter --target %d --net", pid)}
 	return m, runAll(ctx,
 		fmt.Sprintf("ip link set %s netns %d", there, pid),
 		"ip address add "+subnet+"1/24 dev "+here,

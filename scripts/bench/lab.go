@@ -130,6 +130,8 @@ type lab struct {
 	network   *peers.Network
 	// directPeers makes startMembers bypass the forwarders of network, which add latency.
 	directPeers bool
+	// machineFlags are added to those of the members that startOnMachines starts.
+	machineFlags string
 	// json makes the clients of all variants use the JSON gateway.
 	json bool
 	// haproxyTuning is added to haproxyConfig.

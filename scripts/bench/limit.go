@@ -18,6 +18,7 @@ type limit struct {
 	of              string  // if set, atLeast and atMost are multiples of this variant's figure
 	plus            float64 // added to the limit
 	or              float64 // the lowest possible value of the limit
+	optional        bool    // a run may have no figure for the metric
 }
 
 // Results of limit.check.
@@ -60,7 +61,7 @@ func (l limit) check(r *result) []string {
 		measured = number(value)
 	}
 	verdict := missed
-	if l.of != "" && len(r.values(l.of, l.metric)) == 0 {
+	if l.of != "" && len(r.values(l.of, l.metric)) == 0 || l.optional && math.IsNaN(value) {
 		verdict = unknown
 	} else if l.atLeast > 0 && value >= bound || l.atLeast == 0 && value <= bound {
 		verdict = kept

@@ -30,6 +30,7 @@ type variant struct {
 	proxy    *process
 	etcd     *process // a member behind the variant
 	listener *process // "proxy requests" for the proxy
+	machine  machine  // of a member that has its own
 }
 
 const (
@@ -135,8 +136,12 @@ func expandAll(members []*variant, text string) (texts []string) {
 // startProxy starts a proxy for the same kind of clients as the given direct variant. If the command is
 // empty, commands[name] is used.
 func (l *lab) startProxy(ctx context.Context, direct *variant, name, command string) (*variant, error) {
+	return l.startProxyAt(ctx, l.host(), direct, name, command)
+}
+
+// startProxyAt is like startProxy, for a proxy that listens on the given host.
+func (l *lab) startProxyAt(ctx context.Context, host string, direct *variant, name, command string) (*variant, error) {
 	v := *direct
-	host := l.host()
 	v.name, v.address = name, host+":2379"
 	protocol := "proto h2"
 	if v.v2 || v.json {
