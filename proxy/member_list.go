@@ -60,7 +60,7 @@ type membership struct {
 // NewMemberList returns an empty list that Follow refreshes at this interval.
 func NewMemberList(interval time.Duration, logger *slog.Logger) *MemberList {
 	l := &MemberList{interval: interval, logger: logger, soon: make(chan struct{}, 1)}
-	l.now.Store(&membership{err: errors.New("the member list has not been requested yet")})
+	l.now.Store(&membership{err: errors.New("the first search for the cluster hasn't ended")})
 	return l
 }
 

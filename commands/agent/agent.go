@@ -195,8 +195,9 @@ func (a *agent) run(stop context.Context) error {
 // announceAndWait tells people and the service manager that the start has succeeded, and blocks until ctx is done.
 func (a *agent) announceAndWait(ctx context.Context, startsAsMember bool) {
 	a.greetAsMember()
-	a.notify("STATUS=looking for the cluster")
 	if !startsAsMember { // otherwise, etcd says when it is ready
+		// Whatever follows "systemctl start" expects a proxy that serves. But a cluster that is down must not hold up a boot.
+		a.awaitStatus(greetingWait, isReady)
 		_, _ = daemon.SdNotify(false, daemon.SdNotifyReady)
 	}
 	if clock.Sleep(ctx, settleTime) == nil { // etcd has kept running, so its last failure is over
@@ -214,6 +215,7 @@ func (a *agent) open(stop context.Context) error {
 		return err
 	}
 	a.showLog()
+	a.notify("STATUS=looking for the cluster") // before Follow, which reports the result
 	a.tasks.Go(func() { a.members.Follow(a.ctx) })
 	return nil
 }

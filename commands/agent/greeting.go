@@ -14,7 +14,8 @@ import (
 	"etcdops/proxy/admin"
 )
 
-// greetingWait is how long the log is held back on a terminal, so that the greeting can come first.
+// greetingWait is how long a proxy may take to become ready before its start is announced anyway: to the service manager,
+// or on a terminal, where the log is held back meanwhile.
 const greetingWait = time.Second
 
 // showLog ends the buffering of the log. On a terminal, it does so after the proxy's greeting.
