@@ -28,7 +28,7 @@ func newEtcdctlCommand(env *Env) *cli.Command {
 		Usage:     "etcdctl, with a member's URL and TLS files",
 		ArgsUsage: "[etcdctl's arguments]",
 		Description: `Runs the etcdctl in PATH, or else the built-in one. It gets the TLS files that "proxy members" would use, and one member
-that answers: this machine's if it can serve, or else one that a note names. Most commands that keep running get all
+that answers: this machine's if it can serve, or else another one. Most commands that keep running get all
 voters that serve. Flags and ETCDCTL_ variables override these choices. To choose among several files with etcd's settings,
 begin with --config-file FILE. A job under lock may stop this machine's member, because by default, lock uses this machine's
 proxy, or else all voters and --ttl=30. The job must not stop it if you use --user or a --ttl under 30, or name only that
@@ -47,6 +47,9 @@ Examples:
 func runEtcdctl(ctx context.Context, env *Env, c *cli.Context) (err error) {
 	args, isWrapped := builtin.Unwrap(c.Args().Slice(), env.Environ)
 	line := cmdline.ParseEtcdctl(args, env.Environ)
+	if err := line.CheckFlags(); err != nil {
+		return err
+	}
 	if (env.LacksEtcdctl || isWrapped) && line.ReadsSnapshot() { // it would print its help, and exit with 0
 		if line.RestoresSnapshot() {
 			return console.UsageError("to restore the cluster, see `etcdops help restore`; to only write a data directory, use `etcdops etcdutl` with the same arguments",

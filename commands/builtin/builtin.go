@@ -36,7 +36,8 @@ func Main() (code int, isTool bool) {
 		ctlv3.MustStart()
 	case Etcdutl:
 		command, args := snapshotCommand(os.Args[1:])
-		command.SetArgs(args)
+		// With nil, cobra would read the process's arguments.
+		command.SetArgs(append([]string{}, args...))
 		if command.Execute() != nil { // it has printed the error
 			code = 1
 		}

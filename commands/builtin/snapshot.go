@@ -14,6 +14,7 @@ import (
 func snapshotCommand(args []string) (*cobra.Command, []string) {
 	command := etcdutl.NewSnapshotCommand()
 	command.Annotations = map[string]string{"cobra_annotation_command_display_name": "etcdops etcdutl snapshot"}
+	command.SilenceUsage = true // it would push the error about a flag off the screen
 	command.CompletionOptions.DisableDefaultCmd = true
 	command.PersistentFlags().StringVarP(&etcdutl.OutputFormat, "write-out", "w", "simple", "print as simple, table, json, fields or protobuf")
 	command.PersistentFlags().DurationVar(&etcdutl.FlockTimeout, "timeout", 10*time.Second, "wait this long for a locked database; 0 means no limit")

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"etcdops/commands/console"
 	"etcdops/commands/flagspec"
 )
 
@@ -82,6 +83,23 @@ func (l *Etcdctl) addVariables(environ []string) {
 		}
 		l.Environ = append(l.Environ, entry)
 	}
+}
+
+// CheckFlags returns a usage error for a flag that people know from our other commands, and that no etcdctl has. etcdctl
+// would answer with its whole usage. Other flags are left to it, because they depend on its version.
+func (l *Etcdctl) CheckFlags() error {
+	mayHaveOutput := l.runs("lock") || slices.Contains(l.Environ, "ETCDCTL_API=2") // a job's flag, or that of the v2 commands
+	for _, arg := range l.Args {
+		switch flag, _, _ := strings.Cut(arg, "="); {
+		case flag == "--":
+			return nil
+		case flag == "--password-file":
+			return console.UsageError("use --user NAME, after: `export ETCDCTL_PASSWORD=\"$(cat FILE)\"`", "etcdctl has no flag %s", flag)
+		case isIn("--output -o", flag) && !mayHaveOutput:
+			return console.UsageError("use --write-out, or -w", "etcdctl has no flag %s", flag)
+		}
+	}
+	return nil
 }
 
 // NamesCluster reports whether the operator has told etcdctl where to connect.

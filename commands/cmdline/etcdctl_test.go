@@ -24,6 +24,20 @@ func TestParseEtcdctl(t *testing.T) {
 	}
 }
 
+func TestCheckFlags(t *testing.T) {
+	for args, isRefused := range map[string]bool{
+		"get k --user u --password-file f": true, "lock l --password-file=f job": true, "member list -o json": true, "--output=json get k": true,
+		"put k -- --password-file": false, "watch k -- sort -o f": false, "user add u --new-user-password -oX1": false, "get k --of-a-later-version": false,
+	} {
+		if err := ParseEtcdctl(strings.Fields(args), nil).CheckFlags(); (err != nil) != isRefused {
+			t.Errorf("%s: got %v", args, err)
+		}
+	}
+	if err := ParseEtcdctl([]string{"-o", "json", "ls"}, []string{"ETCDCTL_API=2"}).CheckFlags(); err != nil {
+		t.Errorf("with the v2 API: got %v", err)
+	}
+}
+
 func TestNeedsAllVoters(t *testing.T) {
 	for args, want := range map[string]bool{
 		"lock l -- job": true, "-w json --debug watch k": true, "--ttl 5 lock l": true, "lease --max-recv-bytes 9 keep 1": true, "make-mirror b": true,

@@ -60,7 +60,7 @@ func (cmd *command) endpointOf(ctx context.Context, answer *ask.Members) (string
 	members := answer.ByPreference(here)
 	if plain := answer.Evidence.Members.Answering(); len(members) == 0 && len(plain) > 0 {
 		if len(answer.Fallbacks) > 0 {
-			cmd.Notef("the endpoint is %s, because no member advertises a URL with TLS", answer.Fallbacks[0])
+			cmd.explainf("the endpoint is %s, because no member advertises a URL with TLS", answer.Fallbacks[0])
 			return answer.Fallbacks[0], nil
 		}
 		return "", console.Fail(console.ExitNoCluster, errors.New("no member answers with TLS, which all of the proxy's endpoints use"),
@@ -83,9 +83,10 @@ func (cmd *command) endpointOf(ctx context.Context, answer *ask.Members) (string
 	switch {
 	case len(here) == 1 && here.Has(m): // it is this machine's
 	case len(here) == 1 && !answer.IsInFile(m): // no file has chosen m, so only its health can have
+		// Even a script gets this note: its "endpoint health" would seem to be about this machine.
 		cmd.Notef("the member on this machine can't serve, so the endpoint is %s (%s)", m.Name, m.AnsweredAt)
 	default:
-		cmd.Notef("the endpoint is %s (%s); to use another member, add --endpoints", m.Name, m.AnsweredAt)
+		cmd.explainf("the endpoint is %s (%s); to use another member, add --endpoints", m.Name, m.AnsweredAt)
 	}
 	return m.AnsweredAt, nil
 }
