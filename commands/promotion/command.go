@@ -115,6 +115,9 @@ func (cmd *command) start(ctx context.Context, show func(*preflight.Preview)) (_
 	if !cmd.opts.Request.Demote {
 		cmd.service = askService(ctx, preview.Unit, cmd.proxy.PID)
 	}
+	if cmd.opts.DryRun && !cmd.opts.Request.Demote && cmd.opts.Output != console.FormatJSON {
+		err = cmd.previewVariables(preview)
+	}
 	show(preview)
 
 	switch {
@@ -122,13 +125,18 @@ func (cmd *command) start(ctx context.Context, show func(*preflight.Preview)) (_
 		return cmd.begin(ctx, control.Start)
 	case cmd.opts.Output == console.FormatJSON:
 		return nil, cmd.env.PrintJSON(cmd.planned(preview))
-	case cmd.opts.Request.Demote:
-		return nil, nil
 	}
-	if len(preview.Plan.EtcdFlags) > 0 && cmd.env.StdoutWidth > 0 {
-		cmd.sayf("etcd gets the flags after --, and these variables:")
+	return nil, err
+}
+
+// previewVariables prints the variables in the dry run of a promotion. They come before the plan, because they would push
+// it off the screen.
+func (cmd *command) previewVariables(preview *preflight.Preview) error {
+	if cmd.env.StdoutWidth > 0 {
+		cmd.sayf("etcd would get any flags after --, and these variables:")
+		defer cmd.sayf("")
 	}
-	return nil, cmd.printVariables(preview.Variables)
+	return cmd.printVariables(preview.Variables)
 }
 
 // resume follows, continues or aborts a change that another command has started.

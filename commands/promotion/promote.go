@@ -1,6 +1,7 @@
 package promotion
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -43,14 +44,14 @@ func (cmd *command) promote(ctx context.Context, state *control.State) (err erro
 	case state.Phase.IsMember() && state.Running:
 		state, err = cmd.follow(ctx)
 	case state.Phase == promote.PhaseMember:
+		if (cmd.opts.HasEnvFormat || cmd.opts.DryRun) && cmd.opts.Output != console.FormatJSON {
+			err = cmd.printVariables(state.Variables) // first, so that the result stays on the screen
+		}
 		cmd.sayf("%s is a member of cluster %s (member ID %s)", state.Plan.Name, state.Plan.ClusterID, state.MemberID)
 		if flag := otherFlag(&cmd.opts.Request, &state.Plan.Request); flag != "" {
 			cmd.sayf("note: the different %s has no effect; to change a member's settings, add --update", flag)
 		}
-		if (cmd.opts.HasEnvFormat || cmd.opts.DryRun) && cmd.opts.Output != console.FormatJSON {
-			return cmd.printVariables(state.Variables)
-		}
-		return cmd.document(StateMember, state)
+		return cmp.Or(err, cmd.document(StateMember, state))
 	default:
 		cmd.opts.Abort = cmd.opts.Abort || state.Phase.IsUndo()
 		state, err = cmd.resume(ctx, state)
