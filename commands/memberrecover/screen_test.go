@@ -23,7 +23,7 @@ func TestScreen(t *testing.T) {
 		ClusterID: 0x6f0216a79109344e, Member: member.Member{ID: 1, Name: "m1", PeerURLs: []string{"http://192.0.2.1:2380"}}, Version: "3.5", LastTerm: 7, LastIndex: 81234, Alarms: []string{"NOSPACE"},
 		DataDir: "/var/lib/etcd", Backup: "/var/lib/etcd/backup", BackupSize: 310e6, Etcd: etcd.Binary{Path: "/usr/bin/etcd", Version: "3.5.16"},
 		Removed: []member.Member{
-			{Name: "m2", PeerURLs: []string{"http://10.0.0.2:2380"}},
+			{ID: 2, Name: "m2", PeerURLs: []string{"http://10.0.0.2:2380"}},
 			{Name: "m3\x1b[2J", PeerURLs: []string{"http://[2001:db8::3]:2380"}},
 			{PeerURLs: []string{"http://10.0.0.4:2380"}, IsLearner: true},
 		},
@@ -35,6 +35,7 @@ func TestScreen(t *testing.T) {
 	screen.WriteString("\n--- with --snapshot\n")
 	plan.Member.PeerURLs, plan.Removed, plan.Alarms = []string{"http://localhost:2380"}, plan.Removed[:2], nil
 	plan.Snapshot = &recovery.Snapshot{Path: "/var/backups/etcd/backup.db", Snapshot: storage.Snapshot{Revision: 80000, Keys: 1520, Size: 290e6}}
+	plan.Snapshot.Members = plan.Removed[:1]
 	plan.Revision, plan.NewClusterID = 81200, 0x37ab768d04d792c2
 	d.showPlan(plan)
 	d.showResult(t.Context(), plan)

@@ -24,7 +24,7 @@ func chooseMembers(id member.MemberID, stored []member.Member, settings Settings
 	if slices.ContainsFunc(snapshot.Members, func(m member.Member) bool { return hasPeerURL(known, m) && !hasDefaultURL(m) }) {
 		known = append(known, snapshot.Members...)
 	}
-	merged := merge(known)
+	merged := merge(merge(known)) // the first pass may only give a URL to an ID from the log
 
 	plan := &Plan{Member: merged[0], Snapshot: snapshot}
 	plan.Member.Name = cmp.Or(plan.Member.Name, "default")

@@ -45,6 +45,7 @@ func TestChooseMembers(t *testing.T) {
 		"the package has started etcd":    {"d@localhost", "a b", "a b", "a b", true},
 		"its peer URL was updated":        {"a@new b", "a b", "a@new b", "a@new b", false},
 		"only the log's IDs are readable": {"a@ b@ c@", "a", "a b c", "a b c", false},
+		"those IDs, and all settings":     {"a@ b@ c@", "a b c", "a b c", "a b c", false},
 	} {
 		stored, settings := list(test.data), Settings{Members: list(test.settings)}
 		var id member.MemberID
