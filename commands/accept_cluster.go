@@ -84,8 +84,8 @@ func runProxyAcceptCluster(ctx context.Context, env *Env, opts acceptOptions) er
 	verdict := console.Textf("The proxy now follows cluster %s, with %s.", answer.ClusterID, english.Plural(answer.Members, "member", ""))
 	page := console.Page{Verdict: verdict}
 	page.Note("", "This change only applies to "+proxy.Describe(ctx)+".")
+	page.Note("", "After a restore or a split, restart the programs that watch keys or log in: they may miss changes, or hang on an old token.")
 	if answer.Before != 0 && answer.Before != answer.ClusterID {
-		page.Note("", "Restart the programs that watch keys: unless a restore has raised the revision, they miss changes.")
 		page.Advise("To return to the previous cluster, which lacks the writes to this one, run this while one of its members answers:",
 			"etcdops proxy accept-cluster "+answer.Before.String()+proxy.Flag())
 	}

@@ -480,6 +480,22 @@ func (in screenCluster) status() *ask.Status {
 	return r
 }
 
+// A proxy that isn't ready says why once, and doesn't claim that requests go anywhere.
+func TestStatusWithoutService(t *testing.T) {
+	for id, reason := range []prose.Text{"first search for the cluster hasn't ended", "clients without a certificate are refused"} {
+		env, stdout, _ := testEnv()
+		status := screenCluster{}.status()
+		status.Stats.Refreshes = []admin.Count{{Reason: "ok"}}
+		status.Status.ClusterID, status.Status.NotReady = member.ClusterID(id), []prose.Text{reason}
+		status.Status.Route = &member.Route{Members: []string{"m1"}, Why: member.Equal}
+		r := report.NewStatus(status, nil)
+		err := env.Print("", r, r.Page(&env.Console, ""))
+		if err != nil || strings.Count(stdout.String(), reason.String()) != 1 || strings.Contains(stdout.String(), "Requests go") {
+			t.Errorf("%s: %v\n%s", reason, err, stdout)
+		}
+	}
+}
+
 // Right after its start, a proxy has no cluster, but requests only wait for one.
 func TestStatusDuringTheFirstSearch(t *testing.T) {
 	for failed, want := range []string{"Starting: ", "Writes fail: "} {

@@ -102,7 +102,7 @@ func (f *Follower) judgeSuspect(before member.Past, now member.Mark, list []memb
 
 	if log := f.config.Load().Logger; rollback != nil && log != nil {
 		log.Error("the cluster's data went back, so watches may miss changes", "from_revision", rollback.From, "to_revision", rollback.To,
-			"hint", prose.Text("restart the programs that watch keys; see `etcdops proxy status`"))
+			"hint", prose.Text("restart the programs that watch keys or log in; see `etcdops proxy status`"))
 	}
 	if now.IsFork {
 		name := cmp.Or(member.ByID(append(list, f.knownMembers()...), now.Member).Name, "member "+now.Member.String())

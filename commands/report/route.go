@@ -13,10 +13,11 @@ import (
 	"etcdops/proxy/admin"
 )
 
-// describeRoute says where requests go, and why.
+// describeRoute says where requests go, and why. It promises no equal shares, because a client stays with one member, and
+// all JSON clients count as one.
 func describeRoute(r *member.Route) string {
 	n := len(r.Members)
-	text := "Requests go to " + english.WordSeries(r.Members, "and")
+	text := "Requests go to " + english.WordSeries(r.Members, "or")
 	switch r.Why {
 	case member.Newest:
 		text += english.PluralWord(n, ", which has", ", which have") + " the newest data"
@@ -26,9 +27,7 @@ func describeRoute(r *member.Route) string {
 		text += ", the " + english.PluralWord(n, "member", "") + " on this machine"
 	case member.Near:
 		text += ", the nearest " + english.PluralWord(n, "member", "")
-	case member.Equal:
-		text += english.PluralWord(n, " only", " alike")
-	case member.JustBack, member.Slow: // these reasons are about the other members, which the loop below describes
+	case member.Equal, member.JustBack, member.Slow: // no member is preferred; the loop below describes those that are avoided
 	}
 
 	for _, other := range r.Others {

@@ -15,14 +15,14 @@ func TestDescribeRoute(t *testing.T) {
 	slow := []member.Standby{{Name: "m3", Why: member.Slow, Read: 0.0965, ReadElsewhere: 0.0004}}
 	back := []member.Standby{{Name: "m3", Why: member.JustBack, ReturnIn: 41.5}}
 	for want, route := range map[string]member.Route{
-		"Requests go to m1 and m2 alike.":                                            {Members: two, Why: member.Equal},
-		"Requests go to m1 only.":                                                    {Members: one, Why: member.Equal},
-		"Requests go to m1, the member on this machine.":                             {Members: one, Why: member.Local},
-		"Requests go to m1 and m2, the nearest members; m3 is 81 ms away.":           {Members: two, Why: member.Near, Others: far},
-		"Requests go to m1 and m2, as --prefer says.":                                {Members: two, Why: member.Named},
-		"Requests go to m1 and m2; m3 is slow: a read took 96 ms instead of 1.":      {Members: two, Why: member.Slow, Others: slow},
-		"Requests go to m1 and m2; m3 has just come back, and gets requests in 42s.": {Members: two, Why: member.JustBack, Others: back},
-		"Requests go to m1, which has the newest data.":                              {Members: one, Why: member.Newest},
+		"Requests go to m1 or m2.":                                                  {Members: two, Why: member.Equal},
+		"Requests go to m1.":                                                        {Members: one, Why: member.Equal},
+		"Requests go to m1, the member on this machine.":                            {Members: one, Why: member.Local},
+		"Requests go to m1 or m2, the nearest members; m3 is 81 ms away.":           {Members: two, Why: member.Near, Others: far},
+		"Requests go to m1 or m2, as --prefer says.":                                {Members: two, Why: member.Named},
+		"Requests go to m1 or m2; m3 is slow: a read took 96 ms instead of 1.":      {Members: two, Why: member.Slow, Others: slow},
+		"Requests go to m1 or m2; m3 has just come back, and gets requests in 42s.": {Members: two, Why: member.JustBack, Others: back},
+		"Requests go to m1, which has the newest data.":                             {Members: one, Why: member.Newest},
 	} {
 		if got := describeRoute(&route); got != want {
 			t.Errorf("got %q, want %q", got, want)

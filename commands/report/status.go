@@ -97,7 +97,7 @@ func NewStatus(answers *ask.Status, environ []string) *Status {
 	r.adviseOnCertUser()
 	if back := r.Status.Rollback; back != nil {
 		r.addWarning(newStep(health.RestartWatchers, nil, prose.F(
-			"The cluster's data went back %s ago, as after a restore, so watches may miss changes. Restart the programs that watch keys. Then end this warning, which otherwise lasts a day:",
+			"The cluster's data went back %s ago, as after a restore, so watches may miss changes. Restart the programs that watch keys or log in. Then end this warning, which otherwise lasts a day:",
 			console.Duration(time.Since(back.At))), a.forProxy("accept-cluster", r.Status.ClusterID.String())))
 	}
 	return r
@@ -244,7 +244,7 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	lines := []console.Text{own, r.cluster.verdict(p)}
 	switch {
 	case r.isStarting():
-		lines = []console.Text{"Starting: the proxy's first search for the cluster hasn't ended.", own}
+		lines = []console.Text{"Starting: the proxy's first search for the cluster hasn't ended."}
 	case s.ClusterID == 0 && !r.cluster.isDisplaced():
 		lines = []console.Text{p.Bad.Sprint("Writes fail: the proxy has no cluster. Reads fail too."), own}
 	case r.Health.Has(health.NotChosen): // the verdict says why the proxy isn't ready
@@ -256,7 +256,7 @@ func (r *Status) verdict(c *console.Console) console.Text {
 	if r.member == "" && !r.Limited {
 		lines = append(lines, console.Escape(r.traffic()))
 	}
-	if r.member == "" && s.Route != nil {
+	if r.member == "" && r.Ready && s.Route != nil { // a proxy that refuses its clients may have a route too
 		lines = append(lines, console.Escape(describeRoute(s.Route)))
 	}
 	return console.JoinLines(lines...)

@@ -18,7 +18,7 @@ const (
 	ChangeCertificateName  Action = "change_certificate_name"  // give the proxy a certificate with another common name, or none
 	SetClock               Action = "set_clock"                // without members, this machine's
 	Rename                 Action = "rename"                   // restart it with another --name
-	RestartWatchers        Action = "restart_watchers"         // restart the programs that watch keys, and then run accept-cluster
+	RestartWatchers        Action = "restart_watchers"         // restart the programs that watch keys or log in, and then run accept-cluster
 	Restart                Action = "restart"                  // restart it with the same settings
 	RemoveSetting          Action = "remove_setting"           // take force-new-cluster out of its settings
 	Rejoin                 Action = "rejoin"                   // let it join with an empty data directory, under its own service
