@@ -54,7 +54,8 @@ var ErrMayBeDone = errors.New("the last step may not have reached the disk")
 // tempBackup is the name of the backup until it is complete.
 const tempBackup = "backup.tmp"
 
-// Run checks again, because time has passed since the plan, and recovers the member unless it is alone.
+// Run recovers the member unless it is alone. It makes the plan again, because time has passed. But it only asks the other
+// members just before it replaces the data, so call a check first.
 func (r *Recovery) Run(ctx context.Context) (*Plan, error) {
 	if r.Snapshot != nil {
 		return r.restore(ctx)
@@ -64,8 +65,11 @@ func (r *Recovery) Run(ctx context.Context) (*Plan, error) {
 		return nil, err
 	}
 	defer unlock()
-	data, plan, err := r.checkStopped(ctx)
+	data, plan, err := r.readPlan()
 	if err != nil || plan.IsAlone() {
+		return plan, err
+	}
+	if err := r.complete(ctx, plan); err != nil {
 		return plan, err
 	}
 	r.clean()
@@ -96,8 +100,7 @@ func (r *Recovery) Run(ctx context.Context) (*Plan, error) {
 
 // commit asks the other voters a last time, because copying may have taken minutes.
 func (r *Recovery) commit(ctx context.Context, plan *Plan, data *storage.Data, draft *storage.Draft) error {
-	own, others := r.askOthers(ctx, data)
-	if err := cmp.Or(ctx.Err(), checkVoters(own, others)); err != nil {
+	if err := r.checkOthers(ctx, data); err != nil {
 		return err
 	}
 	if err := r.keepCopy(plan); err != nil {

@@ -40,6 +40,7 @@ type survivor struct {
 	cancel context.CancelFunc
 
 	otherRuns atomic.Bool
+	asked     atomic.Int32               // the connections to the other member's peer port
 	after     map[string]func(*survivor) // what happens after a step
 	lastStep  string
 }
@@ -74,6 +75,9 @@ func (s *survivor) serveOther(plan *Plan) {
 	pipes := remote.Dial
 	remote.Dial = func(ctx context.Context, kind, address string, timeout time.Duration) (net.Conn, error) {
 		isOthers := address == client || "http://"+address == other.PeerURLs[0]
+		if "http://"+address == other.PeerURLs[0] {
+			s.asked.Add(1)
+		}
 		if !isOthers || !s.otherRuns.Load() {
 			return nil, syscall.ECONNREFUSED
 		}
@@ -143,6 +147,9 @@ func TestRun(t *testing.T) {
 	}
 
 	must(t, s.run())
+	if asked := s.asked.Load(); asked != 1 { // each question waits for a dead machine
+		t.Errorf("the other member was asked %d times, want once", asked)
+	}
 	checkMembers(t, s.DataDir, 1)
 	checkMembers(t, filepath.Join(s.DataDir, "backup"), 2)
 
@@ -160,7 +167,7 @@ func TestRunLeavesTheMemberUnchanged(t *testing.T) {
 		happen   func(*survivor)
 		lastStep string
 	}{
-		"the other voter is back since the plan": {"", startOther, ""},
+		"the other voter is back since the plan": {"", startOther, "staged"},
 		"the other voter comes back meanwhile":   {"staged", startOther, "staged"},
 		"the operator interrupts it":             {"staged", func(s *survivor) { s.cancel() }, "staged"},
 		"etcd fails": {"drafted", func(s *survivor) {
