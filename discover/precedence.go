@@ -41,23 +41,37 @@ const (
 	SetByFile     SetBy = "file"
 )
 
-// TryPrecedence returns the Precedence for a config and its result from Resolve. If Resolve has found the cluster
-// through the cluster file, TryPrecedence searches again without that file. Like Resolve, it changes nothing.
-func TryPrecedence(ctx context.Context, config Config, r *Resolution) *Precedence {
-	if r.UsedSource() == SourceClusterFile {
+// TryPrecedence begins to search without the cluster file, if the config has one, so that this search and Resolve wait for a
+// dead machine at the same time. It returns a function that takes the result of Resolve for that config. Like Resolve, it
+// changes nothing.
+func TryPrecedence(ctx context.Context, config Config) func(*Resolution) *Precedence {
+	withoutFile := make(chan *Resolution, 1)
+	if config.DataDir != "" || config.ClusterFile != "" {
 		config.DataDir, config.ClusterFile = "", ""
 		config.BootstrapWait, config.CompareLists = -1, false
 		if config.PinnedBy != "" { // only --cluster-id is a setting
 			config.ClusterID = 0
 		}
-		r, _ = Resolve(ctx, config) // r.Sources has the causes of a failure
+		go func() {
+			r, _ := Resolve(ctx, config) // r.Sources has the causes of a failure
+			withoutFile <- r
+		}()
 	}
+	return func(r *Resolution) *Precedence {
+		if r.UsedSource() == SourceClusterFile {
+			r = <-withoutFile
+		}
+		return config.precedenceOf(r)
+	}
+}
 
+// precedenceOf returns the Precedence for a search that hasn't used the cluster file.
+func (c Config) precedenceOf(r *Resolution) *Precedence {
 	p := &Precedence{Source: r.UsedSource(), ClusterID: r.ClusterID, Peers: r.Peers, FirstPeer: r.firstPeer}
 	for i, src := range r.Sources[1:] {
 		ranked := RankedSource{Rank: i + 1, Source: src}
 		if src.State != SourceNotSet {
-			ranked.Values, ranked.Origin = config.valuesOf(&src), config.Origins[src.Name]
+			ranked.Values, ranked.Origin = c.valuesOf(&src), c.Origins[src.Name]
 		}
 		p.Sources = append(p.Sources, ranked)
 	}

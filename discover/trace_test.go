@@ -187,7 +187,7 @@ func (tr *trace) resolve(ctx context.Context, config Config) (r *Resolution, err
 	tr.call("Resolve", func() []any {
 		r, err = Resolve(ctx, config)
 		report, _ := json.Marshal(r)
-		precedence, _ := json.Marshal(TryPrecedence(ctx, config, r))
+		precedence, _ := json.Marshal(TryPrecedence(ctx, config)(r))
 		return []any{r.List(), err, string(report), r.Foreign, r.Stray, len(r.Errors()), r.Explained(), string(precedence)}
 	})
 	return r, err

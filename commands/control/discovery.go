@@ -24,6 +24,12 @@ import (
 func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL) (Discovery, error) {
 	sources.AskAll, sources.CompareLists, sources.BootstrapWait = true, true, BootstrapWait
 	sources.IsQuick = true
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var precedenceOf func(*discover.Resolution) *discover.Precedence
+	if !sources.PreferFile { // otherwise, these aren't the proxy's settings
+		precedenceOf = discover.TryPrecedence(ctx, sources)
+	}
 	r, err := discover.Resolve(ctx, sources)
 	if err != nil && !errors.Is(err, discover.ErrNoCluster) {
 		return Discovery{}, err
@@ -36,8 +42,8 @@ func Discover(ctx context.Context, sources discover.Config, listenURLs []url.URL
 	}
 	r.CheckFallbacks(ctx, sources.Inspector(), isOwn)
 	d := Discovery{Resolution: r}
-	if !sources.PreferFile && r.List().StrayOf == 0 { // otherwise, these aren't the proxy's settings, or the operator decides
-		d.Precedence = discover.TryPrecedence(ctx, sources, r)
+	if precedenceOf != nil && r.List().StrayOf == 0 { // otherwise, the operator decides
+		d.Precedence = precedenceOf(r)
 	}
 	if list := r.List(); list.StrayOf != 0 {
 		err = &prose.Error{Text: "the proxy refuses requests: " + list.WhyStray()}

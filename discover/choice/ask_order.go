@@ -179,7 +179,9 @@ func (s *search) askInTurn(urls []string, via Source, timeout time.Duration) {
 // askRest asks and judges the targets that weren't needed for the first list.
 func (s *search) askRest(targets []Target, via Source) {
 	rest := where(targets, func(t Target) bool { return s.peers.Of(t).mayAsk })
-	s.askAtOnce(rest, s.peers.First().Answer, askAllTimeout)
+	first := s.peers.First().Answer
+	later := where(s.allTargets(first), func(t Target) bool { return !slices.Contains(rest, t) }) // so that a dead machine costs only one wait
+	s.askAtOnce(slices.Concat(rest, later), first, askAllTimeout)
 	for _, t := range rest {
 		if a := s.answerOf(t); a != nil {
 			s.receive(*a, via)
