@@ -4,9 +4,11 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"syscall"
 	"time"
 
 	"etcdops/proxy/director"
@@ -15,6 +17,9 @@ import (
 	"etcdops/proxy/policy"
 	"etcdops/proxy/traffic"
 )
+
+// shortestIdleTimeout is less than load balancers usually allow. Only the wording of an error depends on it.
+const shortestIdleTimeout = 3 * time.Second
 
 // attempt sends a request on one member connection.
 type attempt struct {
@@ -28,6 +33,7 @@ type attempt struct {
 	sending  chan struct{} // closed when sendBody has returned; nil if it wasn't started
 	begun    bool          // the client has received the header of the final response
 	asked    bool          // the proxy has asked for 100 Continue itself
+	waiting  time.Time     // when the last read from the member began
 	sent     bool          // a copy of m.sent from the end of run; after run, m may belong to another request
 }
 
@@ -135,14 +141,17 @@ func (a *attempt) stopBody() {
 // cause returns the reason why the attempt failed. err may be just a consequence of that reason.
 func (a *attempt) cause(err error) error {
 	why := context.Cause(a.m.ctx)
-	switch {
+	isClosed := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	switch idle := time.Since(a.waiting); {
 	case errors.Is(err, errClientLeft) || errors.Is(err, state.ErrLoop) || errors.Is(err, errRetry):
 		return err
 	case errors.Is(why, context.Canceled): // the proxy is closing all connections
 		return errClientLeft
 	case why != nil && !errors.Is(why, errUnused):
 		return why
-	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
+	case (isClosed || errors.Is(err, syscall.ECONNRESET)) && !a.waiting.IsZero() && idle >= shortestIdleTimeout:
+		return fmt.Errorf("the connection was closed after %v without data; unless the member has stopped, a load balancer or firewall closes idle connections", idle.Round(time.Second))
+	case isClosed:
 		return errors.New("the connection was closed")
 	}
 
@@ -232,8 +241,9 @@ func (a *attempt) Read(p []byte) (int, error) {
 	if a.x.buf.Writer.Flush() != nil {
 		return 0, errClientLeft
 	}
+	a.waiting = time.Now()
 	if limit := a.x.r.ReadTimeout; limit > 0 && !a.m.defrag.Load() {
-		_ = a.m.c.SetReadDeadline(time.Now().Add(limit)) // if this fails, the read fails too
+		_ = a.m.c.SetReadDeadline(a.waiting.Add(limit)) // if this fails, the read fails too
 	}
 	n, err := memberReader{a}.Read(p)
 	if w := a.x.noted.Stream; w != nil {
