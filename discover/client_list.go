@@ -24,15 +24,16 @@ func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName st
 	}
 
 	var c *clientv3.Client
+	dialer := a.Dialer(serverName)
 	if isKnown {
-		c, err = a.Dialer(serverName).Connect(ctx, clientURL)
+		c, err = dialer.Connect(ctx, clientURL)
 	} else {
-		c, answer, err = a.Dialer(serverName).Probe(ctx, clientURL)
+		c, answer, err = dialer.Probe(ctx, clientURL)
 	}
 	if err != nil {
 		return 0, nil, answer, err
 	}
-	defer c.Close()
+	defer func() { dialer.Release(clientURL, &remote.Conn{Client: c, Probed: answer}, err) }()
 	if answer.Status == http.StatusServiceUnavailable && strings.Contains(string(answer.Body), "etcdops: ") {
 		// The proxies of all releases begin their own errors with this prefix.
 		return 0, nil, answer, prose.AlsoWrap(errors.New("it is a proxy that has found no cluster: use the members' own client URLs"), ErrCannotForward)
@@ -56,7 +57,7 @@ func listMembers(ctx context.Context, a *remote.Access, clientURL, serverName st
 	case err != nil && isKnown:
 		return listMembers(ctx, a, clientURL, serverName, false) // only the full check returns the cause
 	case err != nil:
-		if peer, peerErr := getPeer(ctx, a.Dialer(serverName), clientURL, "/members"); peerErr == nil && peer.Header.Get(clusterIDHeader) != "" {
+		if peer, peerErr := getPeer(ctx, dialer, clientURL, "/members"); peerErr == nil && peer.Header.Get(clusterIDHeader) != "" {
 			err = prose.AlsoWrap(errors.New("this is a peer URL: use --initial-cluster"), ErrOtherPort)
 		} else if answer.Status != 0 && status.Code(err) == codes.Unavailable { // the connection works, so the status is the server's
 			err = prose.AlsoWrap(err, ErrCannotForward)

@@ -179,7 +179,7 @@ func (h *handlers) collect(ctx context.Context, inspector *collect.Inspector, r 
 	defer done()
 	go func() { // after an error, the last list stays
 		var result refreshResult
-		if r.Depth == health.DepthStatus {
+		if r.Depth <= health.DepthStatus {
 			result.list, result.err = h.follower.Refresh(refreshing)
 		} else {
 			result.list, result.err = h.follower.RefreshAll(refreshing, inspector.Login, r.IsQuick)
@@ -201,7 +201,7 @@ func (h *handlers) collect(ctx context.Context, inspector *collect.Inspector, r 
 		evidence, list = h.collectLast(ctx, inspector, r)
 	} else if result.err != nil {
 		// At DepthStatus, only the advice for an unstarted member depends on the list's age.
-		evidence.OldList = r.Depth != health.DepthStatus || len(evidence.Members.Where((*health.Row).IsOnlyAdded)) > 0
+		evidence.OldList = r.Depth > health.DepthStatus || len(evidence.Members.Where((*health.Row).IsOnlyAdded)) > 0
 	}
 	if result.err == nil {
 		evidence.NotNear = result.list.NotNear

@@ -25,6 +25,7 @@ import (
 	"etcdops/discover/health"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
+	"etcdops/discover/remote"
 	"etcdops/promote/recovery/storage"
 )
 
@@ -76,7 +77,9 @@ type run struct {
 
 // Run saves the target's cluster, and prints the result in a format.
 func Run(ctx context.Context, c *console.Console, target *lookup.Target, to Destination, format string) error {
-	answer, err := target.Members(ctx, ask.Question{Depth: health.DepthStatus})
+	pool := new(remote.Pool)
+	defer pool.Close()
+	answer, err := target.Members(ctx, ask.Question{Depth: health.DepthAnswers, Pool: pool})
 	if err != nil {
 		return err
 	}

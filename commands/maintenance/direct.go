@@ -77,11 +77,16 @@ type session struct {
 	client *clientv3.Client
 }
 
-// open connects to the request's member. The client never reconnects, because it might reach another member.
+// open connects to the request's member, unless the pool has a connection at which that member has answered.
 func (d Direct) open(ctx context.Context, r Request) (*session, error) {
-	dialer := d.Access.Dialer(d.ServerName(r.URL))
-	dialer.ClusterID, dialer.ConnectsOnce, dialer.WaitForReady = r.ClusterID, true, false
-	dialer.DialKeepAliveTime, dialer.DialKeepAliveTimeout = callTimeout, callTimeout
+	dialer := d.Access.Dialer(d.ServerName(r.URL)).Pinned()
+	dialer.ClusterID = r.ClusterID
+	kept := dialer.Reuse(r.URL)
+	if kept != nil && kept.Member == r.Member {
+		return &session{r, kept.Client}, nil
+	} else if kept != nil {
+		_ = kept.Close()
+	}
 
 	for range balancerTries {
 		client, err := dialer.Connect(ctx, r.URL)

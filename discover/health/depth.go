@@ -11,7 +11,9 @@ const (
 	// DepthNear gets each member's status and one read, and is only good for choosing an endpoint: once a voter serves,
 	// a member that hasn't accepted the connection gets NoConnection. No report has this depth.
 	DepthNear Depth = iota + 1
-	// DepthStatus gets each member's status and one read, and the leader's links at most once a minute. All
+	// DepthAnswers is like DepthNear, but waits for each member. No report has this depth.
+	DepthAnswers
+	// DepthStatus also gets the leader's links at most once a minute. All
 	// machines may poll at this depth. A link that is down at this depth may work.
 	DepthStatus
 	// DepthLinks also gets the links and peer certificates of all members, unless they were read within five seconds.
@@ -27,7 +29,7 @@ const (
 
 // depthTexts has the depths as they are written in JSON. These words differ from the constants' names, because a running
 // agent of 2.0.0 sends and expects them on the control socket. Only MarshalText and UnmarshalText may use them.
-var depthTexts = []string{DepthNear: "near", DepthStatus: "glance", DepthLinks: "look", DepthFreshLinks: "check", DepthHeartbeats: "listen"}
+var depthTexts = []string{DepthNear: "near", DepthAnswers: "answers", DepthStatus: "glance", DepthLinks: "look", DepthFreshLinks: "check", DepthHeartbeats: "listen"}
 
 // MarshalText implements encoding.TextMarshaler. The zero value is "".
 func (d Depth) MarshalText() ([]byte, error) { return []byte(depthTexts[d]), nil }

@@ -12,6 +12,9 @@ import (
 // callsTimeout is the time limit for all gRPC calls to a nearby member; see Response.CallsLimit.
 const callsTimeout = 3 * time.Second
 
+// pingTimeout is the time between the PINGs of a pinned client, and the time limit for each answer.
+const pingTimeout = 30 * time.Second
+
 // Access has the settings for asking members at their client URLs. The zero value doesn't log in.
 type Access struct {
 	// TLS is the configuration for https client URLs; nil = the system's CAs, and no client certificate.
@@ -20,6 +23,7 @@ type Access struct {
 	Settings    TLSSettings           // the settings from which TLS was loaded
 	Login       Credentials           // the user for members that require authentication
 	DialTimeout time.Duration         // the time limit for connecting to one address
+	Pool        *Pool                 // may be nil
 	// OnlyTLS means that the operator has only named URLs with TLS. A member that has no such URL is still asked about its
 	// health, but never with a login.
 	OnlyTLS bool
@@ -27,7 +31,19 @@ type Access struct {
 
 // Dialer returns a Dialer that requires certificates for serverName; "" = the host. It doesn't log in.
 func (a *Access) Dialer(serverName string) Dialer {
-	return Dialer{TLS: ForName(a.TLS, serverName), DialTimeout: a.DialTimeout, WaitForReady: true, OnlyTLS: a.OnlyTLS && a.Login.Name != ""}
+	d := Dialer{TLS: ForName(a.TLS, serverName), DialTimeout: a.DialTimeout, WaitForReady: true, OnlyTLS: a.OnlyTLS && a.Login.Name != "", Pool: a.Pool}
+	if a.Pool != nil { // the last step may be a long call
+		return d.Pinned()
+	}
+	return d
+}
+
+// Pinned returns a Dialer whose clients never reconnect, because they might reach another member. Their calls fail as
+// soon as the connection has ended, or its PINGs aren't answered.
+func (d Dialer) Pinned() Dialer {
+	d.ConnectsOnce, d.WaitForReady = true, false
+	d.DialKeepAliveTime, d.DialKeepAliveTimeout = pingTimeout, pingTimeout
+	return d
 }
 
 // InteractiveDialer is like Dialer, with the short time limits for an operator who is waiting.

@@ -13,6 +13,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -48,14 +49,14 @@ type Dialer struct {
 	WaitForReady         bool             // if connecting fails, a call keeps trying until its deadline
 	ConnectsOnce         bool             // a client doesn't reconnect after its connection has ended or got GOAWAY
 	OnlyTLS              bool             // Connect fails with ErrNoTLS for a URL without TLS
+	Pool                 *Pool            // Probe takes its connection from here, if it can; may be nil
 
 	Interactive bool   // an HTTP response must arrive within about StepTimeout
 	Host        string // the value of the Host header in Get; "" = the host of the URL
 	Query       string // the query of the URL in Get, without "?"
 
-	httpErr     error        // what was wrong with the response that Probe got
-	hasAnswered *atomic.Bool // gRPC works, so httpErr explains no later error
-	lookups     *LookupTrace // of one client's connections
+	httpErr *atomic.Pointer[error] // what was wrong with the response that Probe got, until gRPC has worked
+	lookups *LookupTrace           // of one client's connections
 }
 
 // Open is like Connect, but fails unless m answers at the URL. It also returns the ID of the
@@ -77,28 +78,46 @@ func (d Dialer) Open(ctx context.Context, m member.Member, clientURL string) (*c
 	return c, member.MemberID(header.GetMemberId()), nil
 }
 
-// Probe is like Connect, but first gets /version. This request needs no permissions, and its errors,
+// Probe is like Connect, but also gets /version. This request needs no permissions, and its errors,
 // unlike gRPC's, tell why a connection failed. ctx is only used for this request. An unexpected
 // response isn't an error: with --listen-client-http-urls, etcd only serves gRPC at this URL.
 func (d Dialer) Probe(ctx context.Context, clientURL string) (*clientv3.Client, Response, error) {
-	full := d // a resumed session shows neither the current certificate, nor whether the member wants ours
-	full.TLS = ForName(d.TLS, "")
-	full.TLS.ClientSessionCache = nil
-	answer, err := full.Get(ctx, clientURL, "/version")
+	if kept := d.Reuse(clientURL); kept != nil {
+		return kept.Client, kept.Probed, nil
+	}
+	d.httpErr = new(atomic.Pointer[error])
+	c, connectErr := d.Connect(context.WithoutCancel(ctx), clientURL)
+	if connectErr == nil {
+		c.ActiveConnection().Connect() // so that both handshakes take place at the same time
+	}
+
+	answer, err := d.getVersion(ctx, clientURL)
+	if err != nil && c != nil {
+		_ = c.Close()
+	}
+	return c, answer, cmp.Or(err, connectErr)
+}
+
+// getVersion returns an error if gRPC can't work either. It keeps any other error in d.httpErr.
+func (d Dialer) getVersion(ctx context.Context, clientURL string) (Response, error) {
+	d.TLS = ForName(d.TLS, "")
+	d.TLS.ClientSessionCache = nil // a resumed session shows neither the current certificate, nor whether the member wants ours
+	answer, err := d.Get(ctx, clientURL, "/version")
 	var decoded struct{ EtcdServer, EtcdCluster string }
 	switch {
 	case errors.Is(err, ErrNoResponse):
-		return nil, answer, fmt.Errorf("it accepts connections, but gave %w", err)
+		return answer, fmt.Errorf("it accepts connections, but gave %w", err)
 	case err != nil && (!answer.IsConnected || TLSCause(err) != ""): // a TLS alert may arrive after the handshake
-		return nil, answer, err
+		return answer, err
 	case err == nil && json.Unmarshal(answer.Body, &decoded) != nil:
 		err = fmt.Errorf("response to /version has status %d and is not from etcd", answer.Status)
 	}
 
-	d.httpErr, d.hasAnswered = err, new(atomic.Bool)
+	if err != nil {
+		d.httpErr.Store(&err)
+	}
 	answer.Version, answer.ClusterVersion = Excerpt(decoded.EtcdServer), Excerpt(decoded.EtcdCluster)
-	c, err := d.Connect(context.WithoutCancel(ctx), clientURL)
-	return c, answer, err
+	return answer, nil
 }
 
 // Connect returns a client that can be used until it is closed or ctx is done. Without a user, it
@@ -149,12 +168,13 @@ func (d Dialer) Connect(ctx context.Context, clientURL string) (*clientv3.Client
 func (d Dialer) intercept(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
 	err := invoke(ctx, method, request, reply, conn, append(options, grpc.WaitForReady(d.WaitForReady))...)
 	err = ExplainCall(ctx, d.lookups.Explain(err))
-	if d.httpErr != nil && (err == nil || IsDenied(err)) {
-		d.hasAnswered.Store(true)
+	probed := cmp.Or(d.httpErr, new(atomic.Pointer[error]))
+	if err == nil || IsDenied(err) {
+		probed.Store(nil)
 	}
-	switch {
-	case d.httpErr != nil && !d.hasAnswered.Load() && (errors.Is(err, ErrNoResponse) || status.Code(err) == codes.Unavailable):
-		return fmt.Errorf("gRPC failed: %s", Cause(d.httpErr))
+	switch httpErr := probed.Load(); {
+	case httpErr != nil && (errors.Is(err, ErrNoResponse) || status.Code(err) == codes.Unavailable):
+		return fmt.Errorf("gRPC failed: %s", Cause(*httpErr))
 	case err != nil, d.ClusterID == 0:
 		return err
 	case method == pb.Maintenance_MoveLeader_FullMethodName, method == pb.Maintenance_Defragment_FullMethodName:

@@ -54,6 +54,8 @@ type Question struct {
 	Collector *collect.Collector
 	// IsQuick means that the search for the member list needn't wait for each machine: see discover.Config. No check sets it.
 	IsQuick bool
+	// Pool keeps the connections for the next step. It may be nil. With it, the members' clocks aren't read correctly.
+	Pool *remote.Pool
 
 	Login remote.Credentials // may be empty; lookup.Target sets it
 }

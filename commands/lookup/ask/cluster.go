@@ -219,6 +219,7 @@ func (c *Cluster) resolve(ctx context.Context, q Question) (*discover.Resolution
 		return nil, nil, err
 	}
 	sources.CompareLists, sources.IsQuick = true, q.IsQuick
+	sources.Members.Pool = q.Pool
 	r, err := discover.Resolve(ctx, sources)
 
 	switch {

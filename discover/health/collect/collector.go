@@ -46,7 +46,7 @@ func (c *Collector) Collect(ctx context.Context, i *Inspector, list member.List,
 	needsHeartbeats := false
 	switch {
 	case e.Limit != health.NoLimit: // only the proxy can be asked, so there are no links to read
-	case depth == health.DepthNear: // an endpoint is chosen without them
+	case depth == health.DepthNear, depth == health.DepthAnswers: // an endpoint is chosen without them
 	case depth == health.DepthHeartbeats, depth >= health.DepthLinks && c.knowsHiddenLoss():
 		needsHeartbeats = true
 	case depth == health.DepthFreshLinks:

@@ -206,7 +206,7 @@ func (i *Inspector) leadsToProxy(clientURL string) bool {
 
 // askMember fills the row with the member's answers at one client URL. An error means that the
 // member can't be reached there.
-func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Member, row *health.Row) error {
+func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Member, row *health.Row) (err error) {
 	asked := time.Now()
 	dialer := i.InteractiveDialer(m.ServerName)
 	c, answer, err := dialer.Probe(ctx, clientURL)
@@ -214,7 +214,9 @@ func (i *Inspector) askMember(ctx context.Context, clientURL string, m member.Me
 	if err != nil {
 		return err
 	}
-	defer c.Close()
+	defer func() {
+		dialer.Release(clientURL, &remote.Conn{Client: c, Probed: answer, Member: row.AnsweredBy}, err)
+	}()
 
 	row.Version, row.GRPCOnly, row.ClockOffset = answer.Version, answer.Status == 0, clockOffset(answer.Header, asked, time.Now())
 	if health.MinorOf(answer.ClusterVersion) != 0 { // a new cluster has "not_decided"
