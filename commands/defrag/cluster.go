@@ -33,6 +33,7 @@ const (
 	countMaxAge = 5 * time.Second
 
 	seeMembers prose.Text = "see what to do with `etcdops members`, for the same cluster"
+	reachEach  prose.Text = "run this command on a member's machine, or give --endpoints a URL of its own for each member"
 	logInHint  prose.Text = "add --user root, and --password-file FILE unless you want to type the password"
 )
 
@@ -96,11 +97,27 @@ func (r *run) readAt(ctx context.Context, depth health.Depth) error {
 		return console.WithReason(console.ReasonPermission, refusal(local.AsRoot, "this user has no certificates for the members"))
 	}
 
+	last := r.cluster
 	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, answer.Login, time.Now()}
 	if depth == health.DepthHeartbeats && r.cluster.linksAll(r.cluster.voters()) {
 		r.counted = r.cluster
 	}
-	return r.cluster.usable()
+	return cmp.Or(r.checkEntrance(last), r.cluster.usable())
+}
+
+// checkEntrance returns an error if this machine only has one way into a cluster of several members, so that it sees
+// only one of them. That does for an operator who accepts downtime, unless last shows that the way leads to other
+// members, too. last may be nil.
+func (r *run) checkEntrance(last *cluster) error {
+	url := plan.SoleEntrance(r.cluster.Verdict)
+	if url == "" || r.cluster.Voters == 1 {
+		return nil
+	}
+	isBalanced := last != nil && plan.SoleEntrance(last.Verdict) == url && !last.voters().Has(&r.cluster.Members.Answering()[0])
+	if r.AllowDowntime && !isBalanced {
+		return nil
+	}
+	return refusal(reachEach, "this machine only reaches the cluster at %s, as behind a load balancer, so it can't ask each member", url)
 }
 
 // linksAll reports whether these members all serve in this reading, and can connect to each other.
@@ -153,7 +170,7 @@ func (c *cluster) call(ctx context.Context, m *health.Row, request maintenance.R
 	case errors.Is(err, rpctypes.ErrAuthFailed):
 		err = loginFailure(c.user.Hint(), err)
 	case errors.Is(err, maintenance.ErrBalanced):
-		err = refusal("run this command where the members' own URLs can be reached, and name all of them with --endpoints", "%w", err)
+		err = refusal(reachEach, "%w", err)
 	}
 	return answer, err
 }
