@@ -18,7 +18,6 @@ import (
 
 	"etcdops/discover/health/collect"
 	"etcdops/discover/member"
-	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/discover/source"
 )
@@ -102,8 +101,8 @@ type Config struct {
 
 // Description tells one cluster from others without knowing its ID, as a member's settings do.
 type Description interface {
-	// WhyNot returns why the cluster at a URL may be another one, or "". members is empty if the list needs a login.
-	WhyNot(url string, members []member.Member) prose.Text
+	// WhyNot returns why the cluster at a URL may be another one, or nil. members is empty if the list needs a login.
+	WhyNot(url string, members []member.Member) error
 }
 
 // NamesCluster reports whether any source is set.

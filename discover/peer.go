@@ -68,7 +68,7 @@ func (a asker) askOne(ctx context.Context, target choice.Target) choice.Answer {
 
 	answer.IsHidden = answer.Err == nil && len(answer.Members) == 0
 	answer.IsNotNear = errors.Is(answer.Err, dial.ErrNotNear)
-	answer.IsUnexpected = a.config.Expected != nil && a.config.Expected.WhyNot(target.URL, answer.Members) != ""
+	answer.IsUnexpected = a.config.Expected != nil && a.config.Expected.WhyNot(target.URL, answer.Members) != nil
 	answer.Certificate = describeCertificate(response.Certificate)
 	answer.Took = member.Milliseconds(time.Since(start))
 	return answer

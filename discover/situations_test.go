@@ -3,6 +3,7 @@ package discover
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -14,7 +15,6 @@ import (
 	"time"
 
 	"etcdops/discover/member"
-	"etcdops/discover/prose"
 	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/fake"
 	"etcdops/scripts/testkit/life"
@@ -95,11 +95,11 @@ func (s *situation) someURLs(format string) (urls []string) {
 // expectedMember describes the clusters that list a machine.
 type expectedMember int
 
-func (machine expectedMember) WhyNot(_ string, members []member.Member) prose.Text {
+func (machine expectedMember) WhyNot(_ string, members []member.Member) error {
 	if member.HasID(members, member.MemberID(machine)) {
-		return ""
+		return nil
 	}
-	return "it lacks the expected member"
+	return errors.New("it lacks the expected member")
 }
 
 // changeFlags restarts the proxy with other sources.

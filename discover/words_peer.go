@@ -31,6 +31,8 @@ var (
 	ErrCannotForward = errors.New("it reaches no member")
 	// ErrPeerScheme explains an ignored answer from a member that was switched to TLS without "member update".
 	ErrPeerScheme = errors.New("the member list there still has peer URLs with http, but etcd listens with https")
+	// ErrOtherAddress means that an ignored answer lists the expected member's name, but with another peer URL.
+	ErrOtherAddress = errors.New("the member has another address")
 )
 
 // PeerAnswer is the result of asking a peer.
@@ -60,6 +62,8 @@ func (s *search) describePeer(p choice.Peer, chosen choice.Choice) PeerAnswer {
 		a.explained = s.explain(p.Answer)
 	case p.Code == choice.WrongScheme:
 		a.explained = ErrPeerScheme
+	case p.Code == choice.Unexpected:
+		a.explained = s.config.Expected.WhyNot(p.URL, p.Listed())
 	}
 	if a.explained != nil {
 		a.Reason = prose.OfError(a.explained)
@@ -91,8 +95,6 @@ func (s *search) reasonFor(p choice.Peer, chosen choice.Choice) prose.Text {
 		return prose.F(lastResort, p.ClusterID, "shows its members only after a login")
 	case code == choice.Unidentified:
 		return prose.F(lastResort, p.ClusterID, "has no peer URL that identifies it as the configured one")
-	case code == choice.Unexpected:
-		return s.config.Expected.WhyNot(p.URL, p.Listed())
 	case code == choice.OtherCluster:
 		return prose.F("it belongs to cluster %s, but cluster %s is pinned by %s", p.ClusterID, chosen.Pin.ID, s.pinnedBy(chosen.Pin))
 	case code == choice.StrayMember:

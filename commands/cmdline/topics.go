@@ -19,6 +19,7 @@ var Topics = map[string]string{
 	"database-full": markdownSection(docs.Trouble, "Database full"),
 	"no-quorum":     markdownSection(docs.Trouble, "Without a quorum"),
 	"lost-data":     markdownSection(docs.Trouble, "Lost or damaged data"),
+	"new-address":   markdownSection(docs.Trouble, "A new address"),
 	"slow":          markdownSection(docs.Trouble, "Slow requests"),
 	"data-differs":  markdownSection(docs.Trouble, "Data differs"),
 	"split":         markdownSection(docs.Trouble, "Split cluster"),

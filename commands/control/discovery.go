@@ -75,6 +75,8 @@ func KnownCause(r *discover.Resolution, err error) prose.Text {
 		return "start the missing members; to wait for them without a time limit, run: `etcdops proxy start`"
 	case errors.Is(r.Explained(), discover.ErrPeerScheme):
 		return "on each of those members, " + PeerSchemeHint
+	case errors.Is(r.Explained(), discover.ErrOtherAddress):
+		return "if the members have new addresses, see `etcdops help new-address`; otherwise, that is another cluster"
 	case errors.As(r.Explained(), new(remote.SettingError)):
 		return "correct the TLS flags named in the error; if the members' CA was replaced, etcd only loads the new one when it restarts"
 	case errors.Is(r.Explained(), discover.ErrOtherPort):

@@ -3,6 +3,7 @@ package platform
 import (
 	"errors"
 	"io/fs"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -12,6 +13,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/discover/datadir"
+	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
 
@@ -43,9 +45,21 @@ func (e *Etcd) LacksData() bool {
 	return e.DataDir() != "" && err != nil && !errors.Is(err, fs.ErrPermission)
 }
 
-// WrongOwner names a file of the member that belongs to root although its data directory is another user's, and says how
+// WhyNoStart says what keeps the member from starting on this machine, and how to correct that. It returns "" if no
+// cause is visible.
+func (e *Etcd) WhyNoStart() prose.Text {
+	for _, raw := range e.urls("listen-peer-urls", "listen-client-urls") {
+		host, _ := member.HostPort([]string{raw})
+		if ip := net.ParseIP(host); ip.IsGlobalUnicast() && !member.IsOwnAddress(ip) && e.HasData() { // without data, the file may be a copy
+			return prose.F("etcd can't listen at %s, because the machine doesn't have that address: correct that, or follow `etcdops help new-address`", host)
+		}
+	}
+	return e.wrongOwner()
+}
+
+// wrongOwner names a file of the member that belongs to root although its data directory is another user's, and says how
 // to correct that. It returns "" if there is none. A defragmentation or a restore by root leaves such files.
-func (e *Etcd) WrongOwner() prose.Text {
+func (e *Etcd) wrongOwner() prose.Text {
 	dir := e.DataDir()
 	owner := ownerOf(dir)
 	if parent := ownerOf(filepath.Dir(dir)); owner == 0 && datadir.UserName(parent) == etcdUser { // root has replaced the whole directory

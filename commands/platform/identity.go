@@ -2,9 +2,12 @@ package platform
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
+	"etcdops/discover"
 	"etcdops/discover/member"
 	"etcdops/discover/prose"
 )
@@ -75,24 +78,27 @@ func (e *Etcd) Names(members []member.Member) bool {
 }
 
 // WhyNot implements discover.Description.
-func (e *Etcd) WhyNot(url string, members []member.Member) prose.Text {
+func (e *Etcd) WhyNot(url string, members []member.Member) error {
 	named := e.namedURLs()
 	own := slices.Concat(e.PeerURLs(), e.clientURLs(), dialable(e.urls("endpoints")))
 	isOwn := slices.ContainsFunc(own, func(u string) bool { return strings.HasSuffix(strings.ToLower(url), u) }) // u may lack a scheme
-	switch {
+	switch namesake := slices.IndexFunc(members, func(m member.Member) bool { return m.Name != "" && m.Name == e.Name() }); {
 	case isOwn && !e.IsMember(): // a client uses whatever answers there
-		return ""
+		return nil
 	case len(named) == 0 && !member.IsDefaultURL(url):
 		if isOwn {
-			return ""
+			return nil
 		}
-		return "the file has no URL that identifies the cluster there; --endpoints would use it"
+		return errors.New("the file has no URL that identifies the cluster there; --endpoints would use it")
 	case !e.NamesCluster(), e.Names(members), len(members) == 0 && slices.Contains(named, url):
-		return ""
+		return nil
 	case len(members) == 0:
-		return "it may be another cluster, and shows its members only after a login"
+		return errors.New("it may be another cluster, and shows its members only after a login")
+	case namesake >= 0 && e.IsMember():
+		err := fmt.Errorf("for %s, the cluster there has the peer URL %s, but the file has %s", e.Name(), strings.Join(members[namesake].PeerURLs, ","), strings.Join(e.PeerURLs(), ","))
+		return prose.AlsoWrap(err, discover.ErrOtherAddress)
 	}
-	return "the cluster there has none of the file's members"
+	return errors.New("the cluster there has none of the file's members")
 }
 
 // Name returns the member's name, or "" if that is etcd's default or has a variable.

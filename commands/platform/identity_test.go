@@ -46,7 +46,7 @@ func TestWhichClusterAFileStandsFor(t *testing.T) {
 		e, got := Find(root)[0], ""
 		if len(test.members) > 0 && e.Is(test.members[0]) {
 			got = "member"
-		} else if e.WhyNot(test.askedAt, test.members) == "" {
+		} else if e.WhyNot(test.askedAt, test.members) == nil {
 			got = "cluster"
 		}
 		if got != test.want {

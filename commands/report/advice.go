@@ -32,7 +32,7 @@ type caller struct {
 	Blocker  *ask.Blocker
 
 	InFile         health.Rows // the member that etcd's settings file describes, if any
-	WrongOwner     prose.Text  // see ask.Members
+	WhyNoStart     prose.Text  // see ask.Members
 	EtcdConfig     string
 	ServerName     string
 	NeedsEndpoints bool
@@ -93,6 +93,8 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = say(prose.F("On this machine, %s", a.report.OwnFailure.Hint))
 	case plan.OwnTLSFails:
 		w = say(a.report.OwnTLSFault)
+	case plan.Moved:
+		w = a.moved(s)
 	case plan.Recovering:
 		w = say("Keep all other members off, and wait until the recovery has ended. Then continue with step 5 of `etcdops help no-quorum`")
 	case health.Stray:
@@ -129,7 +131,7 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = say(prose.F("%s %s (%s).", string(s.Action), s.Members.Names("and"), string(s.Cause)))
 	}
 
-	w = a.withRestart(a.withLogNote(a.withPeerScheme(a.withOwner(w, s), s)), s)
+	w = a.withRestart(a.withLogNote(a.withPeerScheme(a.withWhyNoStart(w, s), s)), s)
 	step := newStep(s.Action, s.Members, w.text, w.commands...)
 	if s.Defrag != nil && s.Action != health.Examine {
 		return confirmed(step)

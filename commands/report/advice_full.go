@@ -16,7 +16,7 @@ import (
 func (a *adviser) full(s plan.Step) words {
 	switch {
 	case s.Cause == health.NearlyFull:
-		return a.withDu(a.nearlyFull(s))
+		return a.nearlyFull(s)
 	case s.Action == health.Ask:
 		return say("To see the sizes and the command that makes room, log in:", a.members("--user", "root"))
 	case s.Action == health.Remove:
@@ -57,20 +57,19 @@ func (a *adviser) full(s plan.Step) words {
 
 // nearlyFull is for the time before the alarm.
 func (a *adviser) nearlyFull(s plan.Step) words {
-	if s.Defrag == nil {
-		return say("Make room before writes stop: see `etcdops help database-full`")
-	}
-	if s.Defrag.Compact && a.all.HaveNoHistory() {
-		return a.withoutHistory(s)
+	switch {
+	case s.Defrag == nil:
+		return a.withDu(say("Make room before writes stop: see `etcdops help database-full`"))
+	case s.Defrag.Compact && a.all.HaveNoHistory():
+		return a.withDu(a.withoutHistory(s))
+	case s.Defrag.Compact: // if the keys fill the database, a compaction would delete their history for nothing
+		return say(prose.F("Make room before writes stop. The command below shows what fills the database, and what helps. %s", a.afterCompaction()), a.asRoot("etcdops", "du"))
 	}
 	var downtime prose.Text
 	if s.Defrag.AllowDowntime {
 		downtime = " (clients may wait meanwhile, and leases may expire)"
 	}
-	if s.Defrag.Compact {
-		return say(prose.F("Make room before writes stop. The command below deletes the keys' history%s. %s", downtime, a.afterCompaction()), a.defrag(s))
-	}
-	return say(prose.F("Before writes stop, reclaim the free space in the database file of %s%s:", s.Members.Voters().Serving().Names("and"), downtime), a.defrag(s))
+	return a.withDu(say(prose.F("Before writes stop, reclaim the free space in the database file of %s%s:", s.Members.Voters().Serving().Names("and"), downtime), a.defrag(s)))
 }
 
 // withoutHistory is for a database in which a compaction would delete nothing. etcd only counts the space that the last

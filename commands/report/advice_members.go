@@ -195,16 +195,18 @@ func (a *adviser) memberList(s plan.Step) words {
 		return say(prose.F("A member was added with the peer URL %s, which no other machine can use. Remove it, and add it with its own address%s:", listed, a.asLearner()), a.ctl.Member("remove", &m))
 	case s.Cause == health.Unstarted:
 		return a.unstarted(s.Members)
+	case s.Cause == health.LocalPeerURL && s.Warning: // the address may be a container's, or only lead to its port
+		own := m.ReachablePeerURL()
+		return say(prose.F("Before you add a member, %s needs another peer URL than %s. Until then, change nothing. If %s has the address in the command below, and will keep it, let etcd listen at %s (%s), and run the command.",
+			m.Name, listed, m.Name, own, a.setting("listen-peer-urls")), a.updatePeerURLs(&m, own))
 	case s.Cause == health.LocalPeerURL:
 		own := m.ReachablePeerURL()
 		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at %s (%s), and tell the cluster with the command below.", m.Name, listed, own, a.setting("listen-peer-urls")),
-			a.ctl.Member("update", &m, plan.Flag{Name: "peer-urls", Value: own}))
+			a.updatePeerURLs(&m, own))
 	case s.Action == health.SetPeerURL:
-		own := strings.Join(a.report.NewPeerURLs, ",")
-		return say(prose.F("For %s, the cluster has the peer URL %s, but its settings have %s. A new member couldn't reach it, and writes would stop. Before you add one, correct the cluster:", m.Name, listed, own),
-			a.ctl.Member("update", &m, plan.Flag{Name: "peer-urls", Value: own}))
+		return say(prose.F("Before you add a member, correct the peer URL of %s, or writes will stop: %s.", m.Name, bothPeerURLs(&m)), a.updatePeerURLs(&m, m.NewPeerURLs...))
 	case s.Cause == health.SameName:
-		return say(prose.F("Several members have the name %s, so no member can be added. Give %s another %s.", m.Name, machines(s.Members), a.setting("name")))
+		return say(prose.F("Before you add a member, give %s another %s, because several members have the name %s.", machines(s.Members), a.setting("name"), m.Name))
 	case s.Cause == health.Learner:
 		return say(prose.F("%s is a learner, and doesn't vote. Unless you want a learner, or its promotion is still running, make it a voter:", m.Name), a.ctl.Member("promote", &m))
 	case s.Cause == health.LeftBehind:
@@ -215,6 +217,28 @@ func (a *adviser) memberList(s plan.Step) words {
 	return say(prose.F("For %s, the cluster has the peer URL %s, but this machine uses %s. If this machine's URL is right, correct the cluster with etcdctl's \"member update %s\". If the cluster's URL is right, run the command below.",
 		m.Name, listed, strings.Join(own.PeerURLs, ","), m.ID),
 		console.Quote("etcdops", "proxy", "promote", "--update", "--peer-urls", listed, "--data-dir", own.DataDir))
+}
+
+// moved is for this machine's member, if the others look for it at its old address.
+func (a *adviser) moved(s plan.Step) words {
+	m := &s.Members[0]
+	text := prose.F("%s has a new address: %s.", m.Name, bothPeerURLs(m))
+	if s.Action == health.Examine {
+		return say(text + " Without a quorum, that can't be changed: see `etcdops help new-address`")
+	}
+	text += " Correct the cluster with the command below (see `etcdops help new-address`)."
+	if !m.Runs() {
+		text += prose.F(" Then start etcd%s", a.howToStart())
+	}
+	return say(text, a.updatePeerURLs(m, m.NewPeerURLs...))
+}
+
+func bothPeerURLs(m *health.Row) string {
+	return "the cluster has the peer URL " + strings.Join(m.PeerURLs, ",") + ", but its settings have " + strings.Join(m.NewPeerURLs, ",")
+}
+
+func (a *adviser) updatePeerURLs(m *health.Row, urls ...string) string {
+	return a.ctl.Member("update", m, plan.Flag{Name: "peer-urls", Value: strings.Join(urls, ",")})
 }
 
 // newMembers names members that have never started, and so have no names.

@@ -29,16 +29,16 @@ func (a *adviser) setting(names ...string) string {
 	return "--" + strings.Join(names, " and --")
 }
 
-// withOwner begins the step that starts this machine's member with what keeps it from starting.
-func (a *adviser) withOwner(w words, s plan.Step) words {
+// withWhyNoStart begins the step that starts this machine's member with what keeps it from starting.
+func (a *adviser) withWhyNoStart(w words, s plan.Step) words {
 	own := s.Members.Where(a.InFile.Has)
-	if a.WrongOwner == "" || s.Action != health.Start || len(own) == 0 {
+	if a.WhyNoStart == "" || (s.Action != health.Start && s.Action != health.Reach) || len(own) == 0 {
 		return w
 	}
 	if len(s.Members) == 1 {
 		w = say(prose.F("Then start etcd%s If it still exits, its log says why:", a.howToStart()), a.platform.Log)
 	}
-	return say(prose.F("On %s, %s. %s", own[0].Name, a.WrongOwner, w.text), w.commands...)
+	return say(prose.F("On %s, %s. %s", own[0].Name, a.WhyNoStart, w.text), w.commands...)
 }
 
 // withLogNote adds what the platform's command for the log leaves out.

@@ -91,7 +91,7 @@ func newest(best health.Row, others health.Rows) string {
 func (a *adviser) recoverFrom(opening string, from health.Row) words {
 	risk := prose.F("%s. Writes that %s lacks are lost.", opening, from.Name)
 	if a.platform.ManagesMembers() {
-		return say(prose.F("%s To recover, stop all other members and their API servers, and keep them off. On %s, %s. Watches then miss changes, so restart the programs that watch.", risk, from.Name, a.platform.Recover))
+		return say(prose.F("%s To recover, stop all other members and their API servers, and keep them off. On %s, %s. Watches then miss changes, so restart the programs that watch or log in.", risk, from.Name, a.platform.Recover))
 	}
 	const first = "To recover, stop all other members and any kube-apiserver, and keep them off"
 	if own := a.report.Own; own == nil || own.ID != from.ID {

@@ -73,7 +73,7 @@ func membersReport(answers *ask.Members, d *diagnosis.Cluster, user string, envi
 	r.adviser = newAdviser(verdict, &r.Members, caller{
 		HasProxy: answers.HasProxy, DataDir: answers.NamedDir, User: user, Environ: environ, File: answers.File, Platform: answers.Platform,
 		Blocker: answers.Blocker, ServerName: answers.ServerName, NeedsEndpoints: answers.NeedsEndpoints, LacksEtcdctl: answers.LacksEtcdctl,
-		EtcdConfig: answers.EtcdConfig, WrongOwner: answers.WrongOwner, InFile: verdict.Members.Where(answers.IsInFile),
+		EtcdConfig: answers.EtcdConfig, WhyNoStart: answers.WhyNoStart, InFile: verdict.Members.Where(answers.IsInFile),
 	})
 	r.Advice = r.adviser.adviceOn(plan.For(verdict))
 	return r

@@ -49,7 +49,6 @@ type Evidence struct {
 	Managed         bool            `json:"-"` // another program adds the members, such as kubeadm
 	RenewalRestarts bool            `json:"-"` // the managing program restarts etcd to renew certificates
 	PortTaken       member.MemberID `json:"-"` // a proxy has this member's port; 0 = none
-	NewPeerURLs     []string        `json:"-"` // the only member's peer URLs in its settings, if the list has another address
 	TakenName       string          `json:"-"` // the name in the settings of a member that was only added, if another member has it
 	ViaProxy        bool            `json:"-"` // a proxy was asked
 	OwnTLSFails     bool            `json:"-"` // the agent knows of a fault in its own TLS files for members
@@ -178,6 +177,9 @@ type Row struct {
 
 	// ForcedBy says where this machine's member has force-new-cluster in the settings for its next start, or is "".
 	ForcedBy string `json:"force_new_cluster,omitempty"`
+
+	// NewPeerURLs are the peer URLs in the settings of this machine's member, if it listens there and not at PeerURLs.
+	NewPeerURLs []string `json:"-"`
 
 	OtherClusterID       member.ClusterID `json:"other_cluster_id,omitempty"`       // the other cluster that answers at one of its URLs, if any
 	OtherClusterRevision int64            `json:"other_cluster_revision,omitempty"` // 0 unless the other cluster has answered at a client URL

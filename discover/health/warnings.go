@@ -55,8 +55,10 @@ func (v *Verdict) findWarnings() {
 func (v *Verdict) findListMistakes() {
 	all := v.Members.Where(func(m *Row) bool { return m.ID != 0 })
 	v.warn(LocalPeerURL, all.Where(v.hasLocalPeerURL))
-	if len(v.evidence.NewPeerURLs) > 0 && !v.Has(LocalPeerURL) {
-		v.warn(OtherPeerURL, all)
+	if len(v.Members) > 1 {
+		v.warn(OtherPeerURL, v.Moved())
+	} else if !v.Has(LocalPeerURL) {
+		v.warn(OtherPeerURL, all.Where((*Row).HasNewPeerURLs))
 	}
 	started := all.Where(func(m *Row) bool { return !m.IsOnlyAdded() })
 	for _, name := range slices.Compact(started.names()) {
@@ -66,6 +68,16 @@ func (v *Verdict) findListMistakes() {
 	}
 	v.warn(Learner, all.Serving().Where(func(m *Row) bool { return m.Role == RoleLearner && !m.Promoting }))
 }
+
+// Moved returns this machine's member if its new address explains a problem. Without a problem, the listed address may
+// be right, as behind NAT.
+func (v *Verdict) Moved() Rows {
+	faults := slices.DeleteFunc(slices.Clone(v.Problems), func(p Problem) bool { return p.Warning || p.Code == Full })
+	return concerned(faults).Where((*Row).HasNewPeerURLs)
+}
+
+// HasNewPeerURLs reports whether the member's settings have another address than the member list.
+func (r *Row) HasNewPeerURLs() bool { return len(r.NewPeerURLs) > 0 }
 
 // hasLocalPeerURL reports whether a member's peer URLs only work on its own machine, although the cluster is for
 // several. Members that share a machine may use them, and their links show that.

@@ -40,8 +40,8 @@ type Members struct {
 	// EtcdConfig is the platform.Etcd.ConfigFile of that member. Advice assumes that the others are set up alike.
 	EtcdConfig string
 
-	// WrongOwner is the result of platform.Etcd.WrongOwner, if the member that IsInFile has stopped.
-	WrongOwner prose.Text
+	// WhyNoStart is the result of platform.Etcd.WhyNoStart, if the member that IsInFile doesn't run.
+	WhyNoStart prose.Text
 
 	IsFileHere bool // the member's file is in a platform's place, so it isn't a copy from another machine
 

@@ -23,8 +23,8 @@ func (c *Cluster) failure(r *discover.Resolution, sources discover.Config, err e
 		return loginFailure(err, sources.Members.Login)
 	}
 
-	// etcd accepts connections, but serves no clients before it has had a quorum. A wrong scheme can look the same.
-	if slices.ContainsFunc(r.Errors(), isSilence) && !errors.Is(r.Explained(), discover.ErrPeerScheme) {
+	// etcd accepts connections, but serves no clients before it has had a quorum. Wrong peer URLs can look the same.
+	if slices.ContainsFunc(r.Errors(), isSilence) && !errors.Is(r.Explained(), discover.ErrPeerScheme) && !errors.Is(r.Explained(), discover.ErrOtherAddress) {
 		hint := waitsForQuorum
 		hasSpecificHint := c.askedMember(r) != nil || control.KnownCause(r, err) != ""
 		if hasSpecificHint {
@@ -100,8 +100,8 @@ func (c *Cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Te
 	}
 
 	hint = "read etcd's log"
-	if wrong := file.WrongOwner(); wrong != "" {
-		hint = wrong + ", and start etcd; if it still exits, read its log"
+	if cause := file.WhyNoStart(); cause != "" {
+		hint = cause + ", and start etcd; if it still exits, read its log"
 	}
 	if p := file.Platform; p != nil {
 		hint += prose.F(": `%s`", p.Log)

@@ -36,9 +36,7 @@ func (c Command) addLocal(ctx context.Context, answer *Members, files []*platfor
 	members := answer.Evidence.Members
 	answer.LacksEtcdctl = c.LacksEtcdctl
 	answer.TakenName = takenName(ctx, files, members)
-	if hasMoved(ctx, answer.Own, members) {
-		answer.NewPeerURLs = answer.Own.PeerURLs
-	}
+	markMoved(ctx, answer.Own, members)
 	installed := c.MemberFiles()
 	addPlatform(answer, installed)
 	markForced(members, slices.Concat(files, installed))
@@ -51,14 +49,23 @@ func (c Command) addLocal(ctx context.Context, answer *Members, files []*platfor
 	}
 
 	for _, file := range files {
-		for _, m := range members {
+		for n, m := range members {
 			isRunByAgent := m.Promoting || (answer.Own != nil && answer.Own.ID == m.ID)
-			if !isRunByAgent && file.Is(memberOf(&m)) {
-				c.addFileMember(ctx, answer, file, &m)
+			if !isRunByAgent && (file.Is(memberOf(&m)) || hasDataOf(file, &m, answer.ClusterID)) {
+				c.addFileMember(ctx, answer, file, &members[n])
 				return
 			}
 		}
 	}
+}
+
+// hasDataOf reports whether a file has a member's name, and that member's log. So it is its file, whatever the URLs are.
+func hasDataOf(file *platform.Etcd, m *health.Row, cluster member.ClusterID) bool {
+	if file.Name() != m.Name || !file.HasData() {
+		return false
+	}
+	id, of, err := etcd.ReadIDs(file.DataDir(), file.WALDir())
+	return err == nil && id == m.ID && of == cluster
 }
 
 // addPlatform sets the platform that has installed one of the members on this machine. That also works if auth hides the
@@ -89,11 +96,11 @@ func (c Command) addFileMember(ctx context.Context, answer *Members, file *platf
 	answer.fileID = m.ID
 	answer.Platform = cmp.Or(file.Platform, answer.Platform)
 	answer.IsFileHere = file.Platform != nil
-	if len(answer.Evidence.Members) == 1 && m.Serves {
-		answer.NewPeerURLs = NewPeerURLs(ctx, file, m.PeerURLs)
+	if !m.Runs() {
+		answer.WhyNoStart = file.WhyNoStart()
 	}
-	if m.Problem == health.Stopped && !m.Runs() {
-		answer.WrongOwner = file.WrongOwner()
+	if own := NewPeerURLs(ctx, file, m.PeerURLs); m.Serves || local.IsHere(ctx, own) { // otherwise, the file may be wrong
+		m.NewPeerURLs = own
 	}
 	if !m.Runs() && isRecovering(file) {
 		answer.Recovering = m.Name
@@ -122,11 +129,15 @@ func takenName(ctx context.Context, files []*platform.Etcd, members health.Rows)
 	return ""
 }
 
-// hasMoved reports whether a promoted member serves alone, and this machine has the address of the member's own peer
-// URL, but not that of the peer URL in the member list. Its etcd couldn't start with the listed URL.
-func hasMoved(ctx context.Context, own *health.Own, members health.Rows) bool {
-	isAlone := own != nil && !own.Silent && len(members) == 1 && members[0].ID == own.ID && members[0].Serves
-	return isAlone && !member.SamePeerURLs(own.PeerURLs, members[0].PeerURLs) && local.IsHere(ctx, own.PeerURLs) && !local.IsHere(ctx, members[0].PeerURLs)
+// markMoved sets NewPeerURLs for a promoted member that runs, if this machine has the address of the member's own peer
+// URL, but not that of the peer URL in the member list.
+func markMoved(ctx context.Context, own *health.Own, members health.Rows) {
+	if own == nil || own.Silent {
+		return
+	}
+	if m := members.ByID(own.ID); m != nil && local.IsHere(ctx, own.PeerURLs) && !local.IsHere(ctx, m.PeerURLs) {
+		m.NewPeerURLs = own.PeerURLs
+	}
 }
 
 // NewPeerURLs returns the peer URLs in a member's file, if etcd listens there and not at the URLs in the member list.

@@ -21,7 +21,7 @@ func (p *planner) members() {
 			p.add(health.SetPeerURL, health.LocalPeerURL, health.Rows{m})
 		}
 	}
-	rest := p.Members.Without(p.With(health.LocalPeerURL)...).Where(func(m *health.Row) bool { return !m.Promoting })
+	rest := p.Members.Without(p.With(health.LocalPeerURL)...).Without(p.Moved()...).Where(func(m *health.Row) bool { return !m.Promoting })
 	p.absent(rest)
 	p.hidden(rest)
 	rest = rest.Where(func(m *health.Row) bool { return !p.isLockedOut(m) })
@@ -63,15 +63,22 @@ func (p *planner) notVoting() {
 
 // hidden adds the steps for those of the members that run, although their client URLs can't be reached.
 func (p *planner) hidden(members health.Rows) {
-	hidden := p.Hidden().Where(members.Has).Without(p.With(health.Corrupt)...)
+	hidden := p.unreached().Where(members.Has).Without(p.With(health.Corrupt)...)
 	local := hidden.Where(func(m *health.Row) bool { return m.LocalURL })
 	p.add(health.Reach, health.Unusable, hidden.Without(local...))
 	p.add(health.Reach, health.Unusable, local)
 }
 
+// unreached returns the members that are hidden. Behind a load balancer, the others look as if their machines were off.
+func (p *planner) unreached() health.Rows {
+	return p.Members.Where(func(m *health.Row) bool {
+		return p.Hidden().Has(m) || (SoleEntrance(p.Verdict) != "" && p.With(health.NoConnection).Has(m))
+	})
+}
+
 // absent adds the steps for those of the members that neither answer, nor are hidden, nor are heard by the leader.
 func (p *planner) absent(members health.Rows) {
-	members = members.Without(p.Hidden()...).Without(p.With(health.Corrupt)...) // for these, see wrongData
+	members = members.Without(p.unreached()...).Without(p.With(health.Corrupt)...) // for these, see wrongData
 	members = members.Without(p.failedJoins(members)...)
 	for _, kind := range []struct {
 		cause  health.Code

@@ -30,6 +30,7 @@ type Step struct {
 const (
 	OwnTLSFails health.Code = "own_tls_fails" // see health.Evidence.OwnTLSFails
 	OwnFailed   health.Code = "own_failed"    // see health.Evidence.OwnFailed
+	Moved       health.Code = "moved"         // see health.Verdict.Moved
 	Recovering  health.Code = "recovering"    // see health.Evidence.Recovering
 	Retired     health.Code = "retired"       // the best survivor may be retired: see MayBeRetired
 	Limited     health.Code = "limited"       // see health.Limit
@@ -101,9 +102,11 @@ func (p *planner) repairs() {
 	case p.Has(health.OtherCluster):
 		p.otherCluster()
 	case !p.HasQuorum():
+		p.add(health.Examine, Moved, p.Moved())
 		p.access()
 		p.quorum()
 	default:
+		p.add(health.SetPeerURL, Moved, p.Moved())
 		p.access()
 		p.alarms()
 		p.solve(health.WritesFail, health.Examine)
@@ -150,10 +153,10 @@ func (p *planner) warnings() {
 		p.nearlyFull()
 	}
 	p.solve(health.LeftBehind, health.DiscardData)
-	if len(p.Evidence().NewPeerURLs) > 0 {
-		p.solve(health.OtherPeerURL, health.SetPeerURL)
+	if odd := p.With(health.OtherPeerURL).Without(p.Moved()...); len(p.Members) == 1 && p.Members[0].HasNewPeerURLs() {
+		p.add(health.SetPeerURL, health.OtherPeerURL, odd)
 	} else {
-		p.solve(health.OtherPeerURL, health.Examine)
+		p.add(health.Examine, health.OtherPeerURL, odd)
 	}
 	if !p.Has(health.Unlinked) { // a follower passes keep-alives on to the leader's peer URL
 		p.add(health.Examine, health.CallsFail, p.With(health.CallsFail).Where(failsForNoReason))
