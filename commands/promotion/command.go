@@ -40,8 +40,9 @@ type command struct {
 	phase   promote.Phase      // the last phase that the agent has reported
 	changed bool               // see Result
 
-	deadline time.Time // when --wait runs out
-	awaited  string    // the last problem that was waited for
+	confirmed time.Time // when the operator answered the question; without a question, when the command began
+	deadline  time.Time // when --wait runs out
+	awaited   string    // the last problem that was waited for
 
 	hasLogin bool      // logIn has succeeded
 	lines    int       // number of lines shown
@@ -65,7 +66,7 @@ func run(ctx context.Context, finder lookup.Finder, opts *Options, change attemp
 		return console.UsageError("use one of them", "--continue and --abort contradict each other")
 	}
 
-	d := &command{Change: control.ChangeOf(opts.Request.Demote), env: finder.Console, finder: finder, opts: opts}
+	d := &command{Change: control.ChangeOf(opts.Request.Demote), env: finder.Console, finder: finder, opts: opts, confirmed: time.Now()}
 	if d.proxy, err = finder.Agent(ctx, opts.DataDir); err != nil {
 		return err
 	}
@@ -230,6 +231,8 @@ func (cmd *command) follow(ctx context.Context) (*control.State, error) {
 				cmd.endLine()
 				return nil, errors.Join(cmd.document(StateFailed, state), state.Failure)
 			} else if !state.Running {
+				// The agent's time lacks the checks before the first step. It is only longer if another command began the change.
+				state.Took = max(state.Took, time.Since(cmd.confirmed))
 				return state, nil
 			}
 		}

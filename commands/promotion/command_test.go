@@ -85,6 +85,23 @@ func TestPromoteActions(t *testing.T) {
 	}
 }
 
+// The time of a change includes the agent's checks after the confirmation, but not the time before it.
+func TestTimeSinceConfirmation(t *testing.T) {
+	a := &fakeAgent{phase: promote.PhaseProxy, next: promote.PhaseMember, delay: 50 * time.Millisecond}
+	cmd := a.connect(t, &Options{})
+	cmd.env.Stdin, cmd.env.StdinTTY = strings.NewReader("y\n"), true
+	cmd.confirmed = time.Now().Add(-time.Hour)
+
+	began := time.Now()
+	state, err := cmd.begin(t.Context(), control.Start)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if limit := time.Since(began); state.Took < a.delay || state.Took > limit {
+		t.Errorf("the time is %v, want %v to %v", state.Took, a.delay, limit)
+	}
+}
+
 // --stage env removes no member, so it refuses --replace.
 func TestStageRefusesReplace(t *testing.T) {
 	opts := &Options{StallTimeout: time.Minute, Request: promote.Request{Name: "m4", AddOnly: true, Replace: "m1"}}
@@ -95,7 +112,8 @@ func TestStageRefusesReplace(t *testing.T) {
 
 // fakeAgent records the actions that a command sends. Its plan is that m4 replaces m1.
 type fakeAgent struct {
-	next promote.Phase // the phase after any action except a preview
+	next  promote.Phase // the phase after any action except a preview
+	delay time.Duration // the time for each action
 
 	mu    sync.Mutex
 	phase promote.Phase
@@ -133,6 +151,7 @@ func (a *fakeAgent) connect(t *testing.T, opts *Options) *command {
 }
 
 func (a *fakeAgent) change(action control.Action) control.ChangeAnswer {
+	time.Sleep(a.delay)
 	plan := a.state().Plan
 	a.mu.Lock()
 	defer a.mu.Unlock()

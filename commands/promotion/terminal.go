@@ -72,7 +72,9 @@ func (cmd *command) confirm(ctx context.Context, question string) error {
 	if cmd.opts.Yes || cmd.opts.Continue || cmd.opts.Abort {
 		return nil
 	}
-	return cmd.env.Confirm(ctx, question)
+	err := cmd.env.Confirm(ctx, question)
+	cmd.confirmed = time.Now()
+	return err
 }
 
 // showState shows the state of a promotion or demotion that this command didn't start.
