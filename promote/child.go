@@ -197,7 +197,7 @@ func (p *Promoter) EtcdServesMetrics() bool { return p.etcdMetrics }
 // stopEtcd stops the etcd of a removed member, and deletes its sockets.
 func (p *Promoter) stopEtcd(ctx context.Context, grace time.Duration) error {
 	if p.etcd != nil {
-		if err := p.etcd.Stop(ctx, grace); err != nil {
+		if err := p.etcd.StopRemoved(ctx, grace); err != nil {
 			return err
 		}
 		p.locked(func() { p.etcd = nil })

@@ -10,9 +10,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// listenerInterval is how often DisconnectClients looks for closed listeners.
-const listenerInterval = 10 * time.Millisecond
-
 // DisconnectClients makes etcd's stop short. A stopping etcd closes its client URLs one after another, and waits at each
 // for 5 s plus two election timeouts if a watch is open. So from now on, the connections that remain for the time grace
 // after their listener was closed are reset, though not while delay is locked. Raft isn't affected, because etcd closes
@@ -37,6 +34,13 @@ func (p *Process) DisconnectClients(grace time.Duration, delay *sync.Mutex) erro
 		}
 	}()
 	return nil
+}
+
+// onlyWaitsForPeers reports whether etcd has closed all its listeners, but still has connections. It returns false if
+// that can't be seen.
+func (p *Process) onlyWaitsForPeers() bool {
+	s, err := p.sockets()
+	return err == nil && len(s.listening) == 0 && len(s.accepted) > 0
 }
 
 // sockets has the local addresses of etcd's listeners, and of the connections that it has accepted.

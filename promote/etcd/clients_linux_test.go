@@ -2,6 +2,7 @@ package etcd
 
 import (
 	"bytes"
+	"errors"
 	"net"
 	"os"
 	"os/exec"
@@ -68,6 +69,33 @@ func TestDisconnectClientsKeepsOthers(t *testing.T) {
 	if at := (address{ip: local.Addr().Unmap(), port: local.Port()}); !now.accepted[at] || !now.hasListener(at, now) {
 		t.Errorf("the connection from a peer has no listener in %v", now)
 	}
+}
+
+// A removed etcd is killed when it has closed its last listener, without the rest of its grace. Until then it may run.
+func TestStopRemoved(t *testing.T) {
+	peerPort := listen(t, "tcp", "127.0.0.1:0")
+	_, fromPeer := connect(t, peerPort)
+	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", `trap "" TERM; echo; read -r line; exec 3>&-; read -r line`)
+	cmd.ExtraFiles = []*os.File{detach(t, peerPort), detach(t, fromPeer)}
+	input, inErr := cmd.StdinPipe()
+	output, outErr := cmd.StdoutPipe()
+	p, err := Start(cmd, os.Stderr)
+	if err := errors.Join(inErr, outErr, err); err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range cmd.ExtraFiles {
+		file.Close()
+	}
+	_, _ = output.Read(make([]byte, 1)) // it ignores SIGTERM now
+	_, err = p.sockets()
+	needs.Check(t, "pidfd_getfd", err)
+
+	go p.StopRemoved(t.Context(), time.Hour)
+	time.Sleep(10 * listenerInterval)
+	if _, err := input.Write([]byte("\n")); err != nil {
+		t.Fatal("it was killed with an open listener:", err)
+	}
+	wait.Until(t, "it is killed", func() bool { return !p.IsRunning() })
 }
 
 // etcd may listen at one port both on localhost and on all addresses, and closes those listeners one after another.

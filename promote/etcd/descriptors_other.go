@@ -13,3 +13,5 @@ func (p *Process) ResetGateway(string) error { return errors.ErrUnsupported }
 
 // DisconnectClients makes etcd's stop short, but only on Linux.
 func (p *Process) DisconnectClients(time.Duration, *sync.Mutex) error { return errors.ErrUnsupported }
+
+func (p *Process) onlyWaitsForPeers() bool { return false }

@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"etcdops/discover/clock"
 	"etcdops/discover/prose"
 )
 
@@ -25,7 +26,10 @@ import (
 // over.
 const DefaultGrace = 10 * time.Second
 
-const pollInterval = 100 * time.Millisecond
+const (
+	pollInterval     = 100 * time.Millisecond
+	listenerInterval = 10 * time.Millisecond // how often to look for the listeners that a stopping etcd has closed
+)
 
 // Process is an etcd process.
 type Process struct {
@@ -226,6 +230,22 @@ func (p *Process) Stop(ctx context.Context, grace time.Duration) error {
 	case <-ctx.Done():
 	}
 	return p.Kill()
+}
+
+// StopRemoved is Stop for a member that was removed. etcd closes its peer URLs last, when it is done with its clients and
+// its files. It then waits a second for the other members to close their connections, which they don't (Close in
+// server/embed/etcd.go). So StopRemoved sends SIGKILL at that point.
+func (p *Process) StopRemoved(ctx context.Context, grace time.Duration) error {
+	ctx, kill := context.WithCancel(ctx)
+	defer kill()
+	go func() {
+		for clock.Sleep(ctx, listenerInterval) == nil {
+			if p.onlyWaitsForPeers() {
+				kill()
+			}
+		}
+	}()
+	return p.Stop(ctx, grace)
 }
 
 // Kill sends SIGKILL and returns when the process has exited.
