@@ -21,6 +21,9 @@ const (
 	beat      = 5 * time.Second / 3   // the time between two heartbeats, with the default --raft-read-timeout
 	beatSlack = 60 * time.Millisecond // the allowance for heartbeats that arrive late
 
+	// minBeatSpan is more than the time between two quick readings, and less than that between two slow ones.
+	minBeatSpan = 950 * time.Millisecond
+
 	// disproofSpan is the time between two readings that shows a dead link in a cluster of any size. It is just above a
 	// whole number of beats, because hearsTooFew can only expect those.
 	disproofSpan = 4*beat + beatSlack
@@ -37,8 +40,15 @@ var beatSizes = map[int]float64{3004: 30, 3005: 30, 3006: 20, 3007: 2, 3008: 2}
 // three readings within two beats: 2*interval + took + beatSlack <= 2*beat. That allows a beat minus half of took.
 // Subtracting three quarters leaves room for a slower reading, and the limit keeps slow members from being asked
 // without a pause.
+//
+// That proof fails if one heartbeat falls into the small rest of the two beats, and a beat later it often fails again.
+// So members that answer quickly are also read in between.
 func readingInterval(took time.Duration) time.Duration {
-	return beat - min(took, beat/2)*3/4 - beatSlack
+	interval := beat - min(took, beat/2)*3/4 - beatSlack
+	if took < beat/4 {
+		return interval / 2
+	}
+	return interval
 }
 
 // heard returns a member's links, as the heartbeats that it receives show them. During the grace period, a link without
@@ -210,7 +220,7 @@ func (l *linkReader) candidateSenders(m *health.Row) health.Rows {
 	return l.rows.Where(func(sender *health.Row) bool {
 		isUp, losses := l.latest(m.ID).Link(m.ID, sender.ID)
 		wasEverLinked := losses > 0
-		before, last := l.lastTwo(sender.ID)
+		before, last := l.lastBeat(sender.ID)
 		sendsOnlyHeartbeats := last.Sent(m.ID) > before.Sent(m.ID) && !l.getsMessages(m.ID, sender.ID)
 		return isUp || (wasEverLinked && sendsOnlyHeartbeats)
 	})
@@ -366,15 +376,20 @@ func bytesPerBeat(m *health.Row, senders health.Rows) (fromAll, fromSmallest flo
 // getsMessages reports whether a member has just received raft messages from another. Unlike heartbeats, messages are
 // counted for each sender, but they only flow between the leader and the other members.
 func (l *linkReader) getsMessages(id, from member.MemberID) bool {
-	before, last := l.lastTwo(id)
+	before, last := l.lastBeat(id)
 	return from != heartbeatSender && last.Received(from) > before.Received(from)
 }
 
-// lastTwo returns a member's last two readings, or empty ones unless both have succeeded.
-func (l *linkReader) lastTwo(id member.MemberID) (before, last reading) {
-	all := l.readings[id]
-	if n := len(all); n >= 2 && all[n-2].err == nil && all[n-1].err == nil {
-		return all[n-2], all[n-1]
+// lastBeat returns a member's last reading and the one about a beat before it, or empty ones unless both have succeeded.
+func (l *linkReader) lastBeat(id member.MemberID) (before, last reading) {
+	last = l.latest(id)
+	for _, r := range l.readings[id] {
+		if last.asked.Sub(r.asked) > minBeatSpan {
+			before = r
+		}
 	}
-	return reading{}, reading{}
+	if before.Metrics == nil || before.err != nil || last.err != nil {
+		return reading{}, reading{}
+	}
+	return before, last
 }

@@ -204,6 +204,24 @@ func TestHeartbeats(t *testing.T) {
 	}
 }
 
+// A heartbeat that just misses the first two beats mostly costs half a beat more, not one or two. The clock is fake.
+func TestLiveLinksAreProvedSoon(t *testing.T) {
+	for size, limit := range map[int]time.Duration{3: 3800 * time.Millisecond, 7: 5200 * time.Millisecond} {
+		const seeds = 40
+		var total time.Duration
+		for seed := range uint64(seeds) {
+			synctest.Test(t, func(t *testing.T) {
+				c := &beatingCluster{versions: slices.Repeat([]string{"3.6"}, size)}
+				new(Inspector).readLinks(t.Context(), c.start(t, rand.New(rand.NewPCG(seed, 0))), true, false)
+				total += time.Since(c.began)
+			})
+		}
+		if mean := total / seeds; mean > limit {
+			t.Errorf("%d members: a count takes %v on average, want at most %v", size, mean, limit)
+		}
+	}
+}
+
 // Four beats show a dead link, whether etcd reports it or not, so it costs no more time than the proof of the other
 // links. A link that etcd wrongly reports as lost still gets all the time that its proof needs. The clock is fake.
 func TestDeadLinkIsFoundInFourBeats(t *testing.T) {

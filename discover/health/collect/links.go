@@ -20,8 +20,8 @@ const (
 	// silenceTime is how long to wait for a link's heartbeats while their count is inconclusive. The proof takes
 	// longer in a large cluster.
 	silenceTime = 10 * time.Second
-	// minReadings is how often the metrics are read before the links may count as settled.
-	minReadings = 3
+	// minReadings and minCountTime are how often and how long the metrics are read before the links may count as settled.
+	minReadings, minCountTime = 3, 2800 * time.Millisecond
 	// answerTime is usually enough for a member to answer one of the leader's heartbeats.
 	answerTime = 600 * time.Millisecond
 	// answerRounds is how often to wait for answerTime. The total also covers --heartbeat-interval 1000.
@@ -68,7 +68,7 @@ func (i *Inspector) readLinks(ctx context.Context, rows health.Rows, forHeartbea
 		if len(l.readings) == 0 { // no member offers metrics
 			break
 		}
-		if count >= minReadings && (l.isSettled() || time.Since(began) >= settleTime) {
+		if took := time.Since(began); count >= minReadings && took >= minCountTime && (l.isSettled() || took >= settleTime) {
 			break
 		}
 
