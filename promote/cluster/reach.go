@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	linkInterval = 400 * time.Millisecond // the time between two readings of the voters' metrics
+	linkInterval = 200 * time.Millisecond // the time between two readings of the voters' metrics
 	// longElection is assumed as the members' election timeout if they don't reveal it.
 	longElection = 5 * time.Second
 	established  = 1 // the state of a socket in proc_net(5)
