@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -50,6 +51,10 @@ func (s *site) joinAndLeave(ctx context.Context, c caller) error {
 		return err
 	}
 
+	// Otherwise, each demotion would begin at the same point between two heartbeats of the new member's links.
+	if err := pause(ctx, rand.N(heartbeatCount*time.Millisecond/2)); err != nil {
+		return err
+	}
 	left, err := s.timeCall(ctx, c, call{args: "proxy demote --yes", plan: plan, want: "is a proxy again"})
 	if err != nil {
 		return err

@@ -105,10 +105,10 @@ func (s *site) fill(ctx context.Context) error {
 	return err
 }
 
-// outgrowLog writes more entries than etcd keeps for a slow follower, which is 5,000. A new member then gets a
-// snapshot, as in any cluster that has been in use.
+// outgrowLog writes more entries than etcd's --snapshot-count, which is 10,000. As in any cluster that has been in use,
+// a new member then gets a snapshot, and a start doesn't read the whole log.
 func (s *site) outgrowLog(ctx context.Context) error {
-	const writers, putsEach = 50, 110
+	const writers, putsEach = 50, 210
 	errs := make([]error, writers)
 	var all sync.WaitGroup
 	for i := range errs {

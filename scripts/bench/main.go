@@ -7,10 +7,10 @@
 //	go run ./scripts/bench -quick -against COMMIT|BINARY [-load NAME,...] [-time D]
 //	go run ./scripts/bench >all.md    # docs/reference/benchmarks.md has the main figures
 //
-// A run of all loads takes about 110 minutes. Don't use the machine for anything else during this time.
+// A run of all loads takes about 120 minutes. Don't use the machine for anything else during this time.
 // The faults load requires strace, unshare, ip and nft, and either root or user namespaces.
 // The loads far-member, far-transfers and slow-readers require the same, with nsenter and /dev/net/tun instead of strace.
-// The failover load requires the same without strace, and the commands load with nsenter instead of it.
+// The failover load requires the same without strace, and the commands load with nsenter and /dev/net/tun instead of it.
 // The cloud-disk load requires strace. The loads keys-small and keys-large require 16 GB of memory, and 8 GB in TMPDIR.
 //
 // With -against, the only other proxy is an older etcdops, and the limit is 5 % more CPU time than it
