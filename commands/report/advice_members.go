@@ -135,8 +135,8 @@ func (a *adviser) links(s plan.Step) words {
 		return say(prose.F("On %s, etcd listens for peers without TLS. It needs https in %s.", machine(first), a.setting("listen-peer-urls")))
 	case s.Cause == health.CutOff:
 		_, port := member.HostPort(first.PeerURLs)
-		text := prose.F("Open port %s in the firewall of %s, and check there with ss that etcd doesn't only listen on loopback. If the peer URL is wrong, correct it: `etcdops etcdctl member update %s --peer-urls URL`.",
-			port, machine(first), first.ID)
+		text := prose.F("%s port %s in the firewall of %s, and check there with ss that etcd doesn't only listen on loopback. If the peer URL is wrong, correct it: `etcdops etcdctl member update %s --peer-urls URL`.",
+			openUnlessMoved(&first), port, machine(first), first.ID)
 		if s.Restart != nil {
 			text += " If you find no mistake, a restart makes etcd connect again."
 		}
@@ -150,6 +150,17 @@ func (a *adviser) links(s plan.Step) words {
 		voters = voters.Without(first)
 	}
 	return say(prose.F("On %s, check that the peer ports of the others can be reached, and read etcd's log:", machines(s.Members)), append(portChecks(voters), a.platform.Log)...)
+}
+
+// openUnlessMoved begins the advice to open a member's peer port. If its client URL has another address, that comes first,
+// because etcd publishes a new client URL by itself, but not a new peer URL.
+func openUnlessMoved(m *health.Row) prose.Text {
+	client, _ := member.HostPort([]string{m.AnsweredAt})
+	peer, _ := member.HostPort(m.PeerURLs)
+	if client == peer || net.ParseIP(peer) == nil || !net.ParseIP(client).IsGlobalUnicast() || m.Fallback != "" {
+		return "Open"
+	}
+	return prose.F("%s answers at %s, but its peer URL has %s. If its address has changed, see `etcdops help new-address`. Otherwise, open", m.Name, client, peer)
 }
 
 // withPeerScheme replaces the search for a cause if a member of the step speaks TLS at a peer URL with http.
