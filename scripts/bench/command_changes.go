@@ -40,7 +40,7 @@ func allChanges() []timedCommand {
 
 		// A run may have no promotion of one of the two kinds.
 		promotion = map[damage]limit{noDamage: {atMost: 1, of: etcdctl, plus: heartbeatCount + 4000, optional: true}}
-		// After a command has read the clock, it still has to exit.
+		// The process's start and its exit are outside the command's clock.
 		allStated = map[damage]limit{noDamage: {atMost: 200}}
 	)
 	return []timedCommand{

@@ -32,7 +32,6 @@ type call struct {
 	args  string
 	want  string            // the pattern for a success
 	fails map[damage]string // the patterns for the damage that must lead to exit code 1
-	plan  string            // if set, the pattern for the plan, after which --yes confirms
 }
 
 // expected returns the right exit code, and the pattern for the output.

@@ -41,9 +41,8 @@ func (s *site) joinAndLeave(ctx context.Context, c caller) error {
 	if c.isByHand() {
 		return s.joinAndLeaveByHand(ctx, s.direct(c, s.cluster[0].url()))
 	}
-	const plan = `from \d+ to \d+ members`
 
-	joined, err := s.timeCall(ctx, c, call{args: promoteArgs + " --yes -- --unsafe-no-fsync" + s.logFlags(), plan: plan, want: "new is a member"})
+	joined, err := s.timeCall(ctx, c, call{args: promoteArgs + " --yes -- --unsafe-no-fsync" + s.logFlags(), want: "new is a member"})
 	if err != nil {
 		return err
 	}
@@ -55,7 +54,7 @@ func (s *site) joinAndLeave(ctx context.Context, c caller) error {
 	if err := pause(ctx, rand.N(heartbeatCount*time.Millisecond/2)); err != nil {
 		return err
 	}
-	left, err := s.timeCall(ctx, c, call{args: "proxy demote --yes", plan: plan, want: "is a proxy again"})
+	left, err := s.timeCall(ctx, c, call{args: "proxy demote --yes", want: "is a proxy again"})
 	if err != nil {
 		return err
 	}
@@ -121,14 +120,14 @@ func (s *site) recordPromotion(ctx context.Context, c caller, took time.Duration
 	return errors.Join(err, s.checkVoters(ctx, s.members+1))
 }
 
-// recordUnstated records by how much the time since the confirmation exceeds the time that a command has printed.
+// recordUnstated records by how much a command has taken longer than it says. With --yes, its start is the confirmation.
 func (s *site) recordUnstated(c caller, row string, t timing) error {
 	match := statedTime.FindSubmatch(t.printed)
 	if match == nil {
 		return fmt.Errorf("%.1500s\nthe output has no time that matches %s", t.printed, statedTime)
 	}
 	stated, err := time.ParseDuration(string(match[1]))
-	s.record(c, row, milliseconds(t.took-t.planned-stated))
+	s.record(c, row, milliseconds(t.took-stated))
 	return err
 }
 

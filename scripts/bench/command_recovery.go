@@ -63,19 +63,21 @@ func (s *site) prepareRecovery(ctx context.Context) error {
 	if err := s.remove(recoveredDir); err != nil {
 		return err
 	}
-	// A question begins with a new connection to the client port. The set keeps a repeated SYN from counting again.
+	// A question begins with one or more new connections to the client port, and then waits for 1.5 s. The set "seen"
+	// has all source ports, so that a repeated SYN doesn't count. The set "first" gets at most one of them in a second.
 	toM2 := fmt.Sprintf("ip saddr %s ip daddr %s tcp dport 2379 tcp flags syn", s.cluster[0].machine.host, s.cluster[1].machine.host)
+	const portSet = "{ type inet_service; flags dynamic; }"
 	return runAll(ctx,
 		"cp -a "+filepath.Join(s.lab.dir, "m1.etcd")+" "+filepath.Join(s.lab.dir, recoveredDir),
 		"sync --file-system "+s.lab.dir, // so that no command waits for the copy to reach the disk
 		"nft table ip questions; delete table ip questions",
-		"nft table ip questions { set ports { type inet_service; flags dynamic; }; "+
-			"chain forward { type filter hook forward priority 0; "+toM2+" add @ports { tcp sport }; }; }")
+		"nft table ip questions { set seen "+portSet+"; set first "+portSet+"; chain forward { type filter hook forward priority 0; "+
+			toM2+" tcp sport != @seen add @seen { tcp sport } limit rate 1/second burst 1 packets add @first { tcp sport }; }; }")
 }
 
-// countQuestions returns how many connections m1's machine has begun to m2's client port since prepareRecovery.
+// countQuestions returns how often m1's machine has asked m2 since prepareRecovery.
 func countQuestions(ctx context.Context) (count int, err error) {
-	text, err := output(ctx, "nft", "--json", "list", "set", "ip", "questions", "ports")
+	text, err := output(ctx, "nft", "--json", "list", "set", "ip", "questions", "first")
 	if err != nil {
 		return 0, err
 	}

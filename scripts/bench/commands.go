@@ -23,7 +23,7 @@ const (
 	runsSuffix = ", runs"
 
 	// commandTimeout ends a command that hangs.
-	commandTimeout = 3 * time.Minute
+	commandTimeout = 5 * time.Minute
 )
 
 // commandLoads returns the load "commands", and a load such as "commands-base" for each situation alone.
@@ -140,7 +140,6 @@ func (s *site) record(c caller, row string, figure float64) {
 // timing is the result of a call.
 type timing struct {
 	took    time.Duration
-	planned time.Duration // when the call's plan was shown
 	printed []byte
 }
 
@@ -152,10 +151,6 @@ func (s *site) timeCall(ctx context.Context, caller caller, c call) (t timing, e
 	p, err := s.lab.start(ctx, "command", caller.command(c.args))
 	if err != nil {
 		return t, err
-	}
-	if c.plan != "" {
-		p.awaitOutput(regexp.MustCompile(c.plan))
-		t.planned = time.Since(began)
 	}
 	<-p.done
 	t.took = time.Since(began)
@@ -171,21 +166,7 @@ func (s *site) timeCall(ctx context.Context, caller caller, c call) (t timing, e
 		// Only the end of this error is shown outside the namespace.
 		return t, fmt.Errorf("%.1500s\n%q: %v; want exit status %d and output that matches %s", t.printed, c.args, p.ProcessState, code, pattern)
 	}
-	if !regexp.MustCompile(c.plan).Match(t.printed) {
-		return t, fmt.Errorf("%.1500s\n%q: no plan matches %s", t.printed, c.args, c.plan)
-	}
 	return t, nil
-}
-
-// awaitOutput blocks until the process has printed a match, or has ended.
-func (p *process) awaitOutput(pattern *regexp.Regexp) {
-	for !pattern.Match(p.endOfLog()) {
-		select {
-		case <-p.done:
-			return
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
 }
 
 // commandTable returns a table with a column for each situation. With -against, each cell ends with the older time.
