@@ -70,10 +70,10 @@ func (v *Verdict) findListMistakes() {
 }
 
 // Moved returns this machine's member if its new address explains a problem. Without a problem, the listed address may
-// be right, as behind NAT.
+// be right, as behind NAT, where a member may not even reach its own client URL.
 func (v *Verdict) Moved() Rows {
 	faults := slices.DeleteFunc(slices.Clone(v.Problems), func(p Problem) bool { return p.Warning || p.Code == Full })
-	return concerned(faults).Where((*Row).HasNewPeerURLs)
+	return concerned(faults).Where(func(m *Row) bool { return m.HasNewPeerURLs() && (m.PeerLink == LinkDown || !v.Hidden().Has(m)) })
 }
 
 // HasNewPeerURLs reports whether the member's settings have another address than the member list.
