@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -93,6 +94,51 @@ func TestStopScreens(t *testing.T) {
 		fmt.Fprintf(&screens, "==== %s\n%s\n", in.name, stdout)
 	}
 	screentest.Compare(t, "../testdata/screens/may-stop.txt", screens.String())
+}
+
+// TestAdviceScreens compares advice that only members gives with testdata/screens. A healthy cluster gets no command that
+// could harm it, unless the step begins with its condition.
+func TestAdviceScreens(t *testing.T) {
+	const beforeAdding = "Before you add a member"
+	localPeer := func(m *health.Row) {
+		healthy(m)
+		m.PeerURLs, m.AnsweredAt = []string{"http://localhost:2380"}, m.ClientURLs[0]
+	}
+	namesake := func(m *health.Row) { healthy(m); m.Name = "default" }
+	var screens strings.Builder
+	for _, test := range []struct {
+		screenCluster
+		steps int
+		first string // a regular expression for the first step's text and commands
+	}{
+		{screenCluster{"a single etcd with the default peer URL", newMembers(localPeer)}, 1, "^" + beforeAdding},
+		{screenCluster{"a single member has moved", newMembers(moved(healthy))}, 1, "^" + beforeAdding},
+		{screenCluster{"members have the same name", newMembers(namesake, namesake, healthy)}, 1, "^" + beforeAdding},
+		{screenCluster{"a stopped member has moved", newMembers(healthy, healthy, moved(unconnected))}, 1, "member update .*10.0.0.5:2380"},
+		{screenCluster{"a member has moved, and is cut off", newMembers(cannotReach(3), cannotReach(3), moved(cutOff))}, 1, "member update .*10.0.0.5:2380"},
+		{screenCluster{"a member has moved, and there is no quorum", newMembers(down, down, moved(noLeader))}, 2, "help new-address"},
+		{screenCluster{"a member behind NAT", newMembers(healthy, healthy, moved(healthy))}, 0, ""},
+		{screenCluster{"behind a load balancer", newMembers(balanced(healthy), hidden, unconnected)}, 1, ""},
+		{screenCluster{"nearly full", newMembers(nearlyFull(19e8), nearlyFull(19e8), nearlyFull(19e8))}, 1, "\netcdops du$"},
+		{screenCluster{"nearly full, with free space", newMembers(nearlyFull(2e8), nearlyFull(2e8), nearlyFull(2e8))}, 1, "\netcdops defrag --yes$"},
+	} {
+		env, stdout, _ := testEnv()
+		env.StdoutWidth = 80
+		r := report.NewMembers(test.cluster(health.DepthLinks), "", nil)
+		if err := env.Print("", r, r.Page(&env.Console, "")); err != nil {
+			t.Fatal(err)
+		}
+		var first string
+		if len(r.Advice) > 0 {
+			step := r.Advice[len(r.Advice)-1] // the list ends with the most urgent step
+			first = strings.Join(append([]string{step.Text.String()}, step.Commands...), "\n")
+		}
+		if len(r.Advice) != test.steps || !regexp.MustCompile(test.first).MatchString(first) {
+			t.Errorf("%s: want %d steps, the first with %q\n%s", test.name, test.steps, test.first, stdout)
+		}
+		fmt.Fprintf(&screens, "==== %s\n%s\n", test.name, stdout)
+	}
+	screentest.Compare(t, "../testdata/screens/advice.txt", screens.String())
 }
 
 type screenCluster struct {
@@ -347,6 +393,20 @@ func full(inUse int64) func(*health.Row) {
 		m.Status, m.Problem, m.Reason = member.Unhealthy, health.Full, "alarm NOSPACE: the database has reached its space quota"
 		m.Alarms, m.DBSize, m.DBInUse, m.DBQuota, m.Revision = []remote.Alarm{{Kind: remote.AlarmNoSpace, Member: 0x8e9e05c52164694e}}, 1<<31, inUse, 1<<31, 7340211
 		m.ClientURLs[0] = strings.Replace(m.ClientURLs[0], "http", "https", 1)
+	}
+}
+
+func nearlyFull(inUse int64) func(*health.Row) {
+	return func(m *health.Row) {
+		healthy(m)
+		m.DBSize, m.DBInUse, m.DBQuota, m.Revision = 2e9, inUse, 1<<31, 7340211
+	}
+}
+
+func moved(change func(*health.Row)) func(*health.Row) {
+	return func(m *health.Row) {
+		change(m)
+		m.NewPeerURLs = []string{"http://10.0.0.5:2380"}
 	}
 }
 
