@@ -97,27 +97,11 @@ func (r *run) readAt(ctx context.Context, depth health.Depth) error {
 		return console.WithReason(console.ReasonPermission, refusal(local.AsRoot, "this user has no certificates for the members"))
 	}
 
-	last := r.cluster
 	r.cluster = &cluster{health.Judge(answer.Evidence), answer.ClusterID, answer.Through, answer.Caller, answer.Login, time.Now()}
 	if depth == health.DepthHeartbeats && r.cluster.linksAll(r.cluster.voters()) {
 		r.counted = r.cluster
 	}
-	return cmp.Or(r.checkEntrance(last), r.cluster.usable())
-}
-
-// checkEntrance returns an error if this machine only has one way into a cluster of several members, so that it sees
-// only one of them. That does for an operator who accepts downtime, unless last shows that the way leads to other
-// members, too. last may be nil.
-func (r *run) checkEntrance(last *cluster) error {
-	url := plan.SoleEntrance(r.cluster.Verdict)
-	if url == "" || r.cluster.Voters == 1 {
-		return nil
-	}
-	isBalanced := last != nil && plan.SoleEntrance(last.Verdict) == url && !last.voters().Has(&r.cluster.Members.Answering()[0])
-	if r.AllowDowntime && !isBalanced {
-		return nil
-	}
-	return refusal(reachEach, "this machine only reaches the cluster at %s, as behind a load balancer, so it can't ask each member", url)
+	return r.cluster.usable()
 }
 
 // linksAll reports whether these members all serve in this reading, and can connect to each other.
@@ -138,6 +122,8 @@ func (c *cluster) usable() error {
 	switch {
 	case c.Has(health.Corrupt), c.Has(health.DataDiffers):
 		return refusal("repair that first: see `etcdops help data-differs`", "the members have different data")
+	case c.Voters > 1 && plan.SoleEntrance(c.Verdict) != "":
+		return refusal(reachEach, "this machine only reaches the cluster at %s, as behind a load balancer, so it can't ask each member", plan.SoleEntrance(c.Verdict))
 	case c.user.Name == "" && (len(hidden) > 0 || hasAuth): // during NOSPACE, old releases let anybody compact
 		return loginFailure(logInHint, maintenance.ErrNotRoot)
 	case len(hidden) > 0:
