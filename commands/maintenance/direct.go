@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -244,10 +245,14 @@ func (s *session) probeWrites(ctx context.Context) (_ Answer, err error) {
 
 // check finds a load balancer that chooses a member for each call, and a user without the root role.
 func (s *session) check(ctx context.Context) error {
-	for range balancerTries {
-		if _, err := s.status(ctx); err != nil {
-			return err
-		}
+	errs := make([]error, balancerTries)
+	var all sync.WaitGroup
+	for n := range errs { // at once, because the member may be far away
+		all.Go(func() { _, errs[n] = s.status(ctx) })
+	}
+	all.Wait()
+	if err := cmp.Or(errs...); err != nil {
+		return err
 	}
 	_, err := s.client.RoleList(ctx) // this call needs the same role as Defragment, and changes nothing
 	return err
