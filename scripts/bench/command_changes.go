@@ -46,7 +46,8 @@ func allChanges() []timedCommand {
 	return []timedCommand{
 		{name: backupRow, set: changes, steps: (*site).backUp, byHand: "`snapshot save`"},
 		{name: backupTLSRow, in: []string{tlsSituation}, steps: (*site).countRoundTrips, byHand: "`snapshot save`", span: 3},
-		{name: roundTripsRow, in: []string{tlsSituation}, goals: map[damage]limit{noDamage: {atMost: 10}}},
+		// The goal is 10 where etcdctl needs 3. This link also delays TCP's handshakes and its slow start, so etcdctl needs 5.
+		{name: roundTripsRow, in: []string{tlsSituation}, goals: map[damage]limit{noDamage: {atMost: 1, of: etcdctl, plus: 7}}},
 		{
 			name: promoteRow, set: changes, steps: (*site).joinAndLeave, byHand: "`member add`, start etcd, `member promote`", span: 12,
 			showRuns: true, goals: promotion, goalsIn: near,
