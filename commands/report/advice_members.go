@@ -233,13 +233,13 @@ func (a *adviser) memberList(s plan.Step) words {
 // moved is for this machine's member, if the others look for it at its old address.
 func (a *adviser) moved(s plan.Step) words {
 	m := &s.Members[0]
-	text := prose.F("%s has a new address: %s.", m.Name, bothPeerURLs(m))
+	text := prose.F("%s seems to have a new address: %s.", m.Name, bothPeerURLs(m))
 	if s.Action == health.Examine {
 		return say(text + " Without a quorum, that can't be changed: see `etcdops help new-address`")
 	}
-	text += " Correct the cluster with the command below (see `etcdops help new-address`)."
+	text += " Unless NAT leads from the first to the second, correct the cluster with the command below (see `etcdops help new-address`)."
 	if !m.Runs() {
-		text += prose.F(" Then start etcd%s", a.howToStart())
+		text += prose.F(" In both cases, start etcd%s", a.howToStart())
 	}
 	return say(text, a.updatePeerURLs(m, m.NewPeerURLs...))
 }
