@@ -18,9 +18,6 @@ import (
 	"etcdops/proxy/traffic"
 )
 
-// shortestIdleTimeout is less than load balancers usually allow. Only the wording of an error depends on it.
-const shortestIdleTimeout = 3 * time.Second
-
 // attempt sends a request on one member connection.
 type attempt struct {
 	x   *exchange
@@ -149,7 +146,7 @@ func (a *attempt) cause(err error) error {
 		return errClientLeft
 	case why != nil && !errors.Is(why, errUnused):
 		return why
-	case (isClosed || errors.Is(err, syscall.ECONNRESET)) && !a.waiting.IsZero() && idle >= shortestIdleTimeout:
+	case (isClosed || errors.Is(err, syscall.ECONNRESET)) && !a.waiting.IsZero() && idle >= timers.LongSilence:
 		return fmt.Errorf("the connection was closed after %v without data; unless the member has stopped, a load balancer or firewall closes idle connections", idle.Round(time.Second))
 	case isClosed:
 		return errors.New("the connection was closed")

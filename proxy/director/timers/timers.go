@@ -217,6 +217,8 @@ const (
 	CloseReason = 100 * time.Millisecond
 	// IdleMemberConn is how long an unused HTTP/1.1 connection stays open, as in etcd's proxy.
 	IdleMemberConn = 90 * time.Second
+	// LongSilence is less than load balancers let a connection be idle. If one ends after that, its error names this cause.
+	LongSilence = 3 * time.Second
 )
 
 // Connections from clients.
