@@ -39,7 +39,7 @@ type timedProbe struct {
 func (h *handlers) addWrites(e *health.Evidence, began time.Time, seen member.ClusterHistory) {
 	if at := collect.HiddenAlarms(e.Members); at != nil {
 		var maxAge time.Duration // an operator who is about to act needs a new answer
-		if e.Depth == health.DepthStatus {
+		if e.Depth <= health.DepthStatus {
 			maxAge = h.conf.RefreshInterval
 		}
 		if reading, isCurrent := h.alarm(at, "", maxAge); isCurrent {

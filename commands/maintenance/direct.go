@@ -83,7 +83,7 @@ func (d Direct) open(ctx context.Context, r Request) (*session, error) {
 	dialer := d.Access.Dialer(d.ServerName(r.URL)).Pinned()
 	dialer.ClusterID = r.ClusterID
 	kept := dialer.Reuse(r.URL)
-	if kept != nil && kept.Member == r.Member {
+	if kept != nil && kept.Member == r.Member && r.ClusterID != 0 { // etcd's grpc-proxy gives a list without that ID
 		return &session{r, kept.Client}, nil
 	} else if kept != nil {
 		_ = kept.Close()
