@@ -104,6 +104,7 @@ func TestAdviceScreens(t *testing.T) {
 		healthy(m)
 		m.PeerURLs, m.AnsweredAt = []string{"http://localhost:2380"}, m.ClientURLs[0]
 	}
+	cutOffLearner := func(m *health.Row) { cutOff(m); m.Role = health.RoleLearner }
 	namesake := func(m *health.Row) { healthy(m); m.Name = "default" }
 	var screens strings.Builder
 	for _, test := range []struct {
@@ -114,7 +115,8 @@ func TestAdviceScreens(t *testing.T) {
 		{screenCluster{"a single etcd with the default peer URL", newMembers(localPeer)}, 1, "^" + beforeAdding},
 		{screenCluster{"a single member has moved", newMembers(moved(healthy))}, 1, "^" + beforeAdding},
 		{screenCluster{"members have the same name", newMembers(namesake, namesake, healthy)}, 1, "^" + beforeAdding},
-		{screenCluster{"a stopped member has moved", newMembers(healthy, healthy, moved(unconnected))}, 1, "member update .*10.0.0.5:2380"},
+		{screenCluster{"a stopped member has moved", newMembers(healthy, healthy, moved(unconnected))}, 2, ""},
+		{screenCluster{"a learner has moved", newMembers(healthy, healthy, moved(cutOffLearner))}, 2, ""},
 		{screenCluster{"a member has moved, and is cut off", newMembers(cannotReach(3), cannotReach(3), moved(cutOff))}, 1, "member update .*10.0.0.5:2380"},
 		{screenCluster{"a member has moved, and there is no quorum", newMembers(down, down, moved(noLeader))}, 2, "help new-address"},
 		{screenCluster{"a member behind NAT", newMembers(healthy, healthy, moved(healthy))}, 0, ""},

@@ -230,22 +230,21 @@ func (a *adviser) memberList(s plan.Step) words {
 		console.Quote("etcdops", "proxy", "promote", "--update", "--peer-urls", listed, "--data-dir", own.DataDir))
 }
 
-// moved is for this machine's member, if the others look for it at its old address.
+// moved is for this machine's member, if its settings have another address than the member list.
 func (a *adviser) moved(s plan.Step) words {
 	m := &s.Members[0]
-	text := prose.F("%s seems to have a new address: %s.", m.Name, bothPeerURLs(m))
+	if s.Warning {
+		return say(prose.F("If %s has a new address, follow `etcdops help new-address` instead of the steps below: %s.", m.Name, bothPeerURLs(m)))
+	}
+	text := prose.F("%s has a new address: %s.", m.Name, bothPeerURLs(m))
 	if s.Action == health.Examine {
 		return say(text + " Without a quorum, that can't be changed: see `etcdops help new-address`")
 	}
-	text += " Unless NAT leads from the first to the second, correct the cluster with the command below (see `etcdops help new-address`)."
-	if !m.Runs() {
-		text += prose.F(" In both cases, start etcd%s", a.howToStart())
-	}
-	return say(text, a.updatePeerURLs(m, m.NewPeerURLs...))
+	return say(text+" Unless NAT leads from the first to the second, correct the cluster:", a.updatePeerURLs(m, m.NewPeerURLs...))
 }
 
 func bothPeerURLs(m *health.Row) string {
-	return "the cluster has the peer URL " + strings.Join(m.PeerURLs, ",") + ", but its settings have " + strings.Join(m.NewPeerURLs, ",")
+	return "the cluster has the peer URL " + strings.Join(m.PeerURLs, ",") + ", but the settings here have " + strings.Join(m.NewPeerURLs, ",")
 }
 
 func (a *adviser) updatePeerURLs(m *health.Row, urls ...string) string {

@@ -55,11 +55,7 @@ func (v *Verdict) findWarnings() {
 func (v *Verdict) findListMistakes() {
 	all := v.Members.Where(func(m *Row) bool { return m.ID != 0 })
 	v.warn(LocalPeerURL, all.Where(v.hasLocalPeerURL))
-	if len(v.Members) > 1 {
-		v.warn(OtherPeerURL, v.Moved())
-	} else if !v.Has(LocalPeerURL) {
-		v.warn(OtherPeerURL, all.Where((*Row).HasNewPeerURLs))
-	}
+	v.warn(OtherPeerURL, all.Where(v.mayHaveMoved))
 	started := all.Where(func(m *Row) bool { return !m.IsOnlyAdded() })
 	for _, name := range slices.Compact(started.names()) {
 		if same := started.Where(func(m *Row) bool { return m.Name == name }); len(same) > 1 && !v.Has(Split) {
@@ -69,11 +65,20 @@ func (v *Verdict) findListMistakes() {
 	v.warn(Learner, all.Serving().Where(func(m *Row) bool { return m.Role == RoleLearner && !m.Promoting }))
 }
 
-// Moved returns this machine's member if its new address explains a problem. Without a problem, the listed address may
-// be right, as behind NAT, where a member may not even reach its own client URL.
-func (v *Verdict) Moved() Rows {
+// mayHaveMoved reports whether a member's NewPeerURLs matter. Beside other members, they only do if they can explain a
+// problem. Otherwise, the listed address may be right, as behind NAT, where a member may not even reach its own client URL.
+func (v *Verdict) mayHaveMoved(m *Row) bool {
+	if len(v.Members) == 1 {
+		return m.HasNewPeerURLs() && !v.Has(LocalPeerURL)
+	}
 	faults := slices.DeleteFunc(slices.Clone(v.Problems), func(p Problem) bool { return p.Warning || p.Code == Full })
-	return concerned(faults).Where(func(m *Row) bool { return m.HasNewPeerURLs() && (m.PeerLink == LinkDown || !v.Hidden().Has(m)) })
+	return m.HasNewPeerURLs() && concerned(faults).Has(m) && (m.PeerLink == LinkDown || !v.Hidden().Has(m))
+}
+
+// Moved returns this machine's member if it runs at its new address, while the others look for it at the old one. If it
+// doesn't answer, the settings may be the outdated side. A learner doesn't count, because a new URL could make it NotVoting.
+func (v *Verdict) Moved() Rows {
+	return v.Members.Voters().Answering().Where(func(m *Row) bool { return len(v.Members) > 1 && v.mayHaveMoved(m) })
 }
 
 // HasNewPeerURLs reports whether the member's settings have another address than the member list.

@@ -127,7 +127,7 @@ func (c *Cluster) Members(ctx context.Context, q Question) (*Members, error) {
 	}
 	c.addLocal(ctx, answer, c.memberFiles())
 	hasMemberList := r.Members[0].ID != 0 // auth may hide it
-	if c.described().ListsItself() && hasMemberList && answer.fileID == 0 {
+	if c.described().ListsItself() && hasMemberList && answer.fileID == 0 && len(answer.Evidence.Members.Where((*health.Row).HasNewPeerURLs)) == 0 {
 		answer.LacksFileMember, answer.Note = true, prose.F("the member in %s isn't in this cluster, and either side may have lost its data; before you add it, see: `etcdops help lost-data`", c.File.Path)
 	}
 	return answer, nil

@@ -36,7 +36,9 @@ func (c Command) addLocal(ctx context.Context, answer *Members, files []*platfor
 	members := answer.Evidence.Members
 	answer.LacksEtcdctl = c.LacksEtcdctl
 	answer.TakenName = takenName(ctx, files, members)
-	markMoved(ctx, answer.Own, members)
+	if own := answer.Own; own != nil && !own.Silent {
+		markMoved(ctx, members.ByID(own.ID), own.PeerURLs)
+	}
 	installed := c.MemberFiles()
 	addPlatform(answer, installed)
 	markForced(members, slices.Concat(files, installed))
@@ -51,15 +53,19 @@ func (c Command) addLocal(ctx context.Context, answer *Members, files []*platfor
 	for _, file := range files {
 		for n, m := range members {
 			isRunByAgent := m.Promoting || (answer.Own != nil && answer.Own.ID == m.ID)
-			if !isRunByAgent && (file.Is(memberOf(&m)) || hasDataOf(file, &m, answer.ClusterID)) {
+			switch {
+			case isRunByAgent:
+			case file.Is(memberOf(&m)):
 				c.addFileMember(ctx, answer, file, &members[n])
 				return
+			case hasDataOf(file, &m, answer.ClusterID):
+				markMoved(ctx, &members[n], NewPeerURLs(ctx, file, m.PeerURLs))
 			}
 		}
 	}
 }
 
-// hasDataOf reports whether a file has a member's name, and that member's log. So it is its file, whatever the URLs are.
+// hasDataOf reports whether a file has a member's name, and that member's log. It may be an old copy of both.
 func hasDataOf(file *platform.Etcd, m *health.Row, cluster member.ClusterID) bool {
 	if file.Name() != m.Name || !file.HasData() {
 		return false
@@ -99,8 +105,10 @@ func (c Command) addFileMember(ctx context.Context, answer *Members, file *platf
 	if !m.Runs() {
 		answer.WhyNoStart = file.WhyNoStart()
 	}
-	if own := NewPeerURLs(ctx, file, m.PeerURLs); m.Serves || local.IsHere(ctx, own) { // otherwise, the file may be wrong
+	if own := NewPeerURLs(ctx, file, m.PeerURLs); len(answer.Evidence.Members) == 1 && m.Serves { // no link shows a mistake
 		m.NewPeerURLs = own
+	} else {
+		markMoved(ctx, m, own)
 	}
 	if !m.Runs() && isRecovering(file) {
 		answer.Recovering = m.Name
@@ -129,14 +137,14 @@ func takenName(ctx context.Context, files []*platform.Etcd, members health.Rows)
 	return ""
 }
 
-// markMoved sets NewPeerURLs for a promoted member that runs, if this machine has the address of the member's own peer
-// URL, but not that of the peer URL in the member list.
-func markMoved(ctx context.Context, own *health.Own, members health.Rows) {
-	if own == nil || own.Silent {
+// markMoved sets a member's NewPeerURLs to own, if this machine has their address and not the listed one, and the member
+// doesn't answer on another machine. m may be nil.
+func markMoved(ctx context.Context, m *health.Row, own []string) {
+	if m == nil || member.SamePeerURLs(own, m.PeerURLs) || !local.IsHere(ctx, own) || local.IsHere(ctx, m.PeerURLs) {
 		return
 	}
-	if m := members.ByID(own.ID); m != nil && local.IsHere(ctx, own.PeerURLs) && !local.IsHere(ctx, m.PeerURLs) {
-		m.NewPeerURLs = own.PeerURLs
+	if !m.Answers() || local.IsHere(ctx, []string{m.AnsweredAt}) {
+		m.NewPeerURLs = own
 	}
 }
 
@@ -145,7 +153,7 @@ func markMoved(ctx context.Context, own *health.Own, members health.Rows) {
 func NewPeerURLs(ctx context.Context, file *platform.Etcd, listed []string) []string {
 	own, listeners := member.PeerURLSet(file.AdvertisedPeerURLs()), file.ListenPeerURLs()
 	own = slices.DeleteFunc(own, func(u string) bool {
-		return member.IsDefaultURL(u) || !local.ReachesListener(ctx, listeners, []string{u})
+		return member.SamePeerURLs([]string{u}, listed) || member.IsDefaultURL(u) || !local.ReachesListener(ctx, listeners, []string{u})
 	})
 	if len(own) == 0 || local.ReachesListener(ctx, listeners, listed) {
 		return nil

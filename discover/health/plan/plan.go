@@ -153,10 +153,13 @@ func (p *planner) warnings() {
 		p.nearlyFull()
 	}
 	p.solve(health.LeftBehind, health.DiscardData)
-	if odd := p.With(health.OtherPeerURL).Without(p.Moved()...); len(p.Members) == 1 && p.Members[0].HasNewPeerURLs() {
+	switch odd, own := p.With(health.OtherPeerURL).Without(p.Moved()...), p.Evidence().Own; {
+	case len(p.Members) == 1 && p.Members[0].HasNewPeerURLs():
 		p.add(health.SetPeerURL, health.OtherPeerURL, odd)
-	} else {
+	case own != nil && odd.ByID(own.ID) != nil: // a promoted member, whose settings we can change too
 		p.add(health.Examine, health.OtherPeerURL, odd)
+	default: // only the operator knows if it has moved
+		p.add(health.Examine, Moved, odd)
 	}
 	if !p.Has(health.Unlinked) { // a follower passes keep-alives on to the leader's peer URL
 		p.add(health.Examine, health.CallsFail, p.With(health.CallsFail).Where(failsForNoReason))
