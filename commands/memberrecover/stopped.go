@@ -53,6 +53,7 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 		if file.Platform != nil {
 			cmd.start = prose.F("Start etcd: %s", file.Platform.Start)
 		}
+		m.Settings.Members = membersIn(file.InitialCluster())
 		if m.Snapshot != nil {
 			cmd.addSettings(m, file)
 		}

@@ -36,7 +36,7 @@ type Recovery struct {
 	Environ       []string
 
 	Snapshot *Snapshot // nil unless this is a restore
-	Settings Settings  // only for a restore
+	Settings Settings  // without a Snapshot, only Members is used
 	received *os.File  // see Receive
 
 	Progress  Progress
