@@ -122,8 +122,8 @@ func (c *cluster) usable() error {
 	switch {
 	case c.Has(health.Corrupt), c.Has(health.DataDiffers):
 		return refusal("repair that first: see `etcdops help data-differs`", "the members have different data")
-	case c.Voters > 1 && plan.SoleEntrance(c.Verdict) != "":
-		return refusal(reachEach, "this machine only reaches the cluster at %s, as behind a load balancer, so it can't ask each member", plan.SoleEntrance(c.Verdict))
+	case c.Voters > 1 && c.SoleEntrance() != "":
+		return refusal(reachEach, "this machine only reaches the cluster at %s, as behind a load balancer, so it can't ask each member", c.SoleEntrance())
 	case c.user.Name == "" && (len(hidden) > 0 || hasAuth): // during NOSPACE, old releases let anybody compact
 		return loginFailure(logInHint, maintenance.ErrNotRoot)
 	case len(hidden) > 0:

@@ -1,6 +1,7 @@
 package platform
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"net"
@@ -47,14 +48,17 @@ func (e *Etcd) LacksData() bool {
 
 // WhyNoStart says what keeps the member from starting on this machine, and how to correct that. It returns "" if no
 // cause is visible.
-func (e *Etcd) WhyNoStart() prose.Text {
+func (e *Etcd) WhyNoStart() prose.Text { return cmp.Or(e.LostAddress(), e.wrongOwner()) }
+
+// LostAddress is WhyNoStart for an address at which the member should listen, but which this machine doesn't have.
+func (e *Etcd) LostAddress() prose.Text {
 	for _, raw := range e.urls("listen-peer-urls", "listen-client-urls") {
 		host, _ := member.HostPort([]string{raw})
 		if ip := net.ParseIP(host); ip.IsGlobalUnicast() && !member.IsOwnAddress(ip) && e.HasData() { // without data, the file may be a copy
 			return prose.F("etcd can't listen at %s, because the machine doesn't have that address: correct that, or follow `etcdops help new-address`", host)
 		}
 	}
-	return e.wrongOwner()
+	return ""
 }
 
 // wrongOwner names a file of the member that belongs to root although its data directory is another user's, and says how

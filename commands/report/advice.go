@@ -123,7 +123,9 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = a.clock(s)
 	case health.LeftBehind, health.OtherPeerURL, health.LocalPeerURL, health.SameName, health.Learner, health.Unstarted, health.NotVoting:
 		w = a.memberList(s)
-	case health.CutOff, health.Unlinked, health.Unsettled, health.NoLeader, health.CallsFail:
+	case health.CutOff, health.Unlinked:
+		w = a.withTwoAddresses(a.links(s), s)
+	case health.Unsettled, health.NoLeader, health.CallsFail:
 		w = a.links(s)
 	case health.Stopped, health.NoConnection, health.NoAddress, health.Hangs, health.Slow, health.Unusable, health.Snapshot, health.Defragmenting:
 		w = a.absent(s)

@@ -46,9 +46,9 @@ func (a *adviser) absent(s plan.Step) words {
 		return say(a.unresolved(s), console.Quote("getent", "hosts", cmp.Or(host, "localhost")))
 	case s.Action == health.Reach && len(s.Members.Where(hasNoRoute)) == len(s.Members):
 		return say(prose.F("This machine has no route to %s. Connect it to that network, or run this command on a member's machine. To see the routes:", on), "ip route show table all")
-	case s.Action == health.Reach && plan.SoleEntrance(a.verdict) != "":
-		return say(prose.F("This machine only reaches the cluster at %s. Behind a load balancer, that is normal: run this command on a member's machine. Otherwise, check that %s %s up, and check etcd's %s and the firewall.",
-			plan.SoleEntrance(a.verdict), on, is, a.setting("advertise-client-urls")))
+	case s.Action == health.Reach && a.verdict.SoleEntrance() != "":
+		return say(prose.F("If %s is a load balancer or a tunnel, run this command on a member's machine. Otherwise, check that %s %s up, and check etcd's %s and the firewall.",
+			a.verdict.SoleEntrance(), on, is, a.setting("advertise-client-urls")))
 	case s.Action == health.Reach && s.Cause == health.Unusable:
 		return say(prose.F("%s But this machine can't reach the client URL: check the address, etcd's %s and the firewall.", signOfLife(s.Members), a.setting("listen-client-urls")))
 	case s.Cause == health.Stopped && len(forks) > 0: // with an empty log, it would panic or hang
@@ -135,8 +135,8 @@ func (a *adviser) links(s plan.Step) words {
 		return say(prose.F("On %s, etcd listens for peers without TLS. It needs https in %s.", machine(first), a.setting("listen-peer-urls")))
 	case s.Cause == health.CutOff:
 		_, port := member.HostPort(first.PeerURLs)
-		text := prose.F("%s port %s in the firewall of %s, and check there with ss that etcd doesn't only listen on loopback. If the peer URL is wrong, correct it: `etcdops etcdctl member update %s --peer-urls URL`.",
-			openUnlessMoved(&first), port, machine(first), first.ID)
+		text := prose.F("Open port %s in the firewall of %s, and check there with ss that etcd doesn't only listen on loopback. If the peer URL is wrong, correct it: `etcdops etcdctl member update %s --peer-urls URL`.",
+			port, machine(first), first.ID)
 		if s.Restart != nil {
 			text += " If you find no mistake, a restart makes etcd connect again."
 		}
@@ -152,15 +152,19 @@ func (a *adviser) links(s plan.Step) words {
 	return say(prose.F("On %s, check that the peer ports of the others can be reached, and read etcd's log:", machines(s.Members)), append(portChecks(voters), a.platform.Log)...)
 }
 
-// openUnlessMoved begins the advice to open a member's peer port. If its client URL has another address, that comes first,
-// because etcd publishes a new client URL by itself, but not a new peer URL.
-func openUnlessMoved(m *health.Row) prose.Text {
-	client, _ := member.HostPort([]string{m.AnsweredAt})
-	peer, _ := member.HostPort(m.PeerURLs)
-	if client == peer || net.ParseIP(peer) == nil || !net.ParseIP(client).IsGlobalUnicast() || m.Fallback != "" {
-		return "Open"
+// withTwoAddresses begins the advice for a link with a member that answers at another address than its peer URL has. etcd
+// publishes a new client URL by itself, but not a new peer URL. If all members are like that, they have two networks.
+func (a *adviser) withTwoAddresses(w words, s plan.Step) words {
+	odd := a.all.Where(func(m *health.Row) bool {
+		client, _ := member.HostPort([]string{m.AnsweredAt})
+		peer, _ := member.HostPort(m.PeerURLs)
+		return client != peer && net.ParseIP(peer) != nil && net.ParseIP(client).IsGlobalUnicast() && m.Fallback == ""
+	})
+	if named := s.Members.Where(odd.Has); len(named) > 0 && len(odd) < len(a.all.Answering()) {
+		w.text = prose.F("%s answers at %s, but has the peer URL %s. If its address has changed, follow `etcdops help new-address` instead. %s",
+			named[0].Name, named[0].AnsweredAt, strings.Join(named[0].PeerURLs, ","), w.text)
 	}
-	return prose.F("%s answers at %s, but its peer URL has %s. If its address has changed, see `etcdops help new-address`. Otherwise, open", m.Name, client, peer)
+	return w
 }
 
 // withPeerScheme replaces the search for a cause if a member of the step speaks TLS at a peer URL with http.
@@ -208,8 +212,8 @@ func (a *adviser) memberList(s plan.Step) words {
 		return a.unstarted(s.Members)
 	case s.Cause == health.LocalPeerURL && s.Warning: // the address may be a container's, or only lead to its port
 		own := m.ReachablePeerURL()
-		return say(prose.F("Before you add a member, %s needs another peer URL than %s. Until then, change nothing. If %s has the address in the command below, and will keep it, let etcd listen at %s (%s), and run the command.",
-			m.Name, listed, m.Name, own, a.setting("listen-peer-urls")), a.updatePeerURLs(&m, own))
+		return say(prose.F("Before you add a member, and only then, give %s another peer URL than %s. That needs a fixed address, which a container may lack. With one, let etcd listen at %s (%s), and run the command below.",
+			m.Name, listed, own, a.setting("listen-peer-urls")), a.updatePeerURLs(&m, own))
 	case s.Cause == health.LocalPeerURL:
 		own := m.ReachablePeerURL()
 		return say(prose.F("No other machine can use the peer URL of %s, %s. Let etcd listen at %s (%s), and tell the cluster with the command below.", m.Name, listed, own, a.setting("listen-peer-urls")),
@@ -233,6 +237,9 @@ func (a *adviser) memberList(s plan.Step) words {
 // moved is for this machine's member, if its settings have another address than the member list.
 func (a *adviser) moved(s plan.Step) words {
 	m := &s.Members[0]
+	if m.LostAddress != "" {
+		return say(prose.F("On %s, %s. Do that instead of the steps below.", m.Name, m.LostAddress))
+	}
 	if s.Warning {
 		return say(prose.F("If %s has a new address, follow `etcdops help new-address` instead of the steps below: %s.", m.Name, bothPeerURLs(m)))
 	}

@@ -180,6 +180,8 @@ type Row struct {
 
 	// NewPeerURLs are the peer URLs in the settings of this machine's member, if it listens there and not at PeerURLs.
 	NewPeerURLs []string `json:"-"`
+	// LostAddress is set if this machine's member runs without serving, and its machine has lost its address. It says so.
+	LostAddress prose.Text `json:"-"`
 
 	OtherClusterID       member.ClusterID `json:"other_cluster_id,omitempty"`       // the other cluster that answers at one of its URLs, if any
 	OtherClusterRevision int64            `json:"other_cluster_revision,omitempty"` // 0 unless the other cluster has answered at a client URL

@@ -111,6 +111,17 @@ func (v *Verdict) Hidden() Rows {
 	})
 }
 
+// SoleEntrance returns the URL through which this machine reaches one member and no other, if that isn't the member's own,
+// as with a load balancer. Otherwise, it returns "". The member serves, so others run, even if nothing shows which.
+func (v *Verdict) SoleEntrance() string {
+	answering := v.Members.Answering()
+	isLocal := func(m Row) bool { return m.LocalURL } // no machine reaches all of those
+	if len(answering) != 1 || !answering[0].Serves || slices.ContainsFunc(v.Members, isLocal) {
+		return ""
+	}
+	return answering[0].Fallback
+}
+
 // Evidence returns what was judged.
 func (v *Verdict) Evidence() *Evidence { return &v.evidence }
 

@@ -55,7 +55,7 @@ func (v *Verdict) findWarnings() {
 func (v *Verdict) findListMistakes() {
 	all := v.Members.Where(func(m *Row) bool { return m.ID != 0 })
 	v.warn(LocalPeerURL, all.Where(v.hasLocalPeerURL))
-	v.warn(OtherPeerURL, all.Where(v.mayHaveMoved))
+	v.warn(OtherPeerURL, all.Where(func(m *Row) bool { return v.mayHaveMoved(m) || m.LostAddress != "" }))
 	started := all.Where(func(m *Row) bool { return !m.IsOnlyAdded() })
 	for _, name := range slices.Compact(started.names()) {
 		if same := started.Where(func(m *Row) bool { return m.Name == name }); len(same) > 1 && !v.Has(Split) {

@@ -60,6 +60,8 @@ func (v *Verdict) sentences(works string) string {
 		text = join(v.Differs, v.Tally.String()+" Reads work, but this proxy's last writes have timed out. Not checked: a write.")
 	case v.Differs != "":
 		text = v.Differs + " " + works + "."
+	case v.Voters > 1 && v.SoleEntrance() != "": // a count of the healthy members would only count those that it has shown
+		text = works + ", but this machine only reaches the cluster at " + v.SoleEntrance() + ", so it can only check one member."
 	default:
 		text = v.describeMembers(works)
 	}

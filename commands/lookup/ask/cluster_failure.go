@@ -89,6 +89,8 @@ func (c *Cluster) noClusterHint(r *discover.Resolution, err error, hint prose.Te
 	switch known := control.KnownCause(r, err); {
 	case c.isAtClientURL:
 		return "no known file has the settings of that member: add --config-file FILE, or --endpoints with --cacert, --cert and --key"
+	case known != "" && file != nil && file.LostAddress() != "": // that also makes the others refuse its certificate
+		return file.LostAddress() + "; also, " + known
 	case known != "" && file != nil && file.Platform.ManagesMembers() && slices.ContainsFunc(r.Errors(), remote.HasBadCertificate):
 		return known + "; to renew them: " + file.Platform.Renew
 	case known != "":

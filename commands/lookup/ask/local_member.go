@@ -104,6 +104,8 @@ func (c Command) addFileMember(ctx context.Context, answer *Members, file *platf
 	answer.IsFileHere = file.Platform != nil
 	if !m.Runs() {
 		answer.WhyNoStart = file.WhyNoStart()
+	} else if !m.Serves { // etcd keeps running when its address is removed
+		m.LostAddress = file.LostAddress()
 	}
 	if own := NewPeerURLs(ctx, file, m.PeerURLs); len(answer.Evidence.Members) == 1 && m.Serves { // no link shows a mistake
 		m.NewPeerURLs = own

@@ -40,21 +40,10 @@ func (p *planner) full() {
 
 // beyondReach returns the voters that a defragmentation from this machine would miss, although they probably run.
 func (p *planner) beyondReach() health.Rows {
-	if SoleEntrance(p.Verdict) != "" {
+	if p.SoleEntrance() != "" {
 		return p.Members.Voters().Without(p.Members.Answering()...)
 	}
 	return Missed(p.Verdict)
-}
-
-// SoleEntrance returns the URL through which this machine reaches one member and no other, if that isn't the member's own,
-// as with a load balancer. Otherwise, it returns "". The member serves, so others run, even if nothing shows which.
-func SoleEntrance(v *health.Verdict) string {
-	answering := v.Members.Answering()
-	isLocal := func(m health.Row) bool { return m.LocalURL } // no machine reaches all of those
-	if len(answering) != 1 || !answering[0].Serves || slices.ContainsFunc(v.Members, isLocal) {
-		return ""
-	}
-	return answering[0].Fallback
 }
 
 // needsCompaction is false if the space in use is unknown.

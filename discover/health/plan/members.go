@@ -72,7 +72,7 @@ func (p *planner) hidden(members health.Rows) {
 // unreached returns the members that are hidden. Behind a load balancer, the others look as if their machines were off.
 func (p *planner) unreached() health.Rows {
 	return p.Members.Where(func(m *health.Row) bool {
-		return p.Hidden().Has(m) || (SoleEntrance(p.Verdict) != "" && p.With(health.NoConnection).Has(m))
+		return p.Hidden().Has(m) || (p.SoleEntrance() != "" && p.With(health.NoConnection).Has(m))
 	})
 }
 
