@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -66,9 +67,10 @@ func TestDifferingIsAskedTwice(t *testing.T) {
 					}}
 					f.Serve(t, "m1:2379")
 					address, dial := fmt.Sprintf("m%d:2379", id+1), remote.Dial
+					change := sync.OnceFunc(func() { f.Answer.Header.Revision = test.second }) // a probe opens two connections at once
 					dialers[address] = func(ctx context.Context) (net.Conn, error) {
 						if id == 1 && f.Requests.Load() == 3 {
-							f.Answer.Header.Revision = test.second
+							change()
 						}
 						return dial(ctx, "tcp", "m1:2379", 0)
 					}
