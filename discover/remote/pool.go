@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"slices"
 	"sync"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -23,6 +24,9 @@ type Conn struct {
 	Member member.MemberID // who has been seen to answer; 0 = unknown
 }
 
+// workingStates has Connecting, because gRPC lets calls use a connection before it reports it as ready.
+var workingStates = []connectivity.State{connectivity.Connecting, connectivity.Ready}
+
 // Reuse takes a working connection out of the pool, or returns nil.
 func (d Dialer) Reuse(clientURL string) *Conn {
 	if d.Pool == nil {
@@ -30,7 +34,7 @@ func (d Dialer) Reuse(clientURL string) *Conn {
 	}
 	kept, _ := d.Pool.idle.LoadAndDelete(poolKey{clientURL, d.TLS.ServerName})
 	c, _ := kept.(*Conn)
-	if c != nil && c.ActiveConnection().GetState() != connectivity.Ready {
+	if c != nil && !slices.Contains(workingStates, c.ActiveConnection().GetState()) {
 		_ = c.Close()
 		return nil
 	}
