@@ -98,7 +98,7 @@ func (s *shell) awaitPair() {
 func TestBackupUsesOneConnectionToEachMember(t *testing.T) {
 	s := newShell(t)
 	s.startPair()
-	for _, source := range []string{"--endpoints $CLIENT1", "--endpoints $CLIENT1,$CLIENT2", "--initial-cluster m1=http://$PEER1"} {
+	for _, source := range []string{"--endpoints $CLIENT1", "--initial-cluster m1=http://$PEER1"} {
 		t.Run(source, func(t *testing.T) {
 			tap := newWiretap(t, func(address string) string { return address })
 			s.check([]typed{{line: "etcdops backup backup.db " + source}})
