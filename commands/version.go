@@ -34,7 +34,7 @@ func newVersionCommand(env *Env) *cli.Command {
 
 // release is the version of etcdops. The scripts read it from this line, and a test compares the manual with it.
 // It is a variable, so that scripts/release can build a release candidate.
-var release = "2.0.0"
+var release = "2.1.0"
 
 type versions struct {
 	Etcdops string `json:"etcdops"`

@@ -2,7 +2,7 @@
 name: etcdops
 
 x-common: &common
-  image: etcdops:2.0.0
+  image: etcdops:2.1.0
   restart: unless-stopped
   stop_grace_period: 30s
 

@@ -31,7 +31,7 @@ spec:
                   - {key: node-role.kubernetes.io/etcd, operator: DoesNotExist} # k3s and RKE2
       containers:
         - name: proxy
-          image: etcdops:2.0.0
+          image: etcdops:2.1.0
           args: [proxy, start, --initial-cluster, "http://10.0.0.1:2380,http://10.0.0.2:2380,http://10.0.0.3:2380", --listen-metrics-urls, "http://127.0.0.1:2381"]
           livenessProbe:
             httpGet: {host: 127.0.0.1, port: 2381, path: /livez}

@@ -31,7 +31,7 @@ spec:
         fsGroup: 65532 # any group; without one, the image's user can't write to a new volume
       initContainers:
         - name: etcdops
-          image: etcdops:2.0.0
+          image: etcdops:2.1.0
           restartPolicy: Always # makes it a sidecar
           args: [proxy, start, --initial-cluster, "http://etcd-0.etcd:2380,http://etcd-1.etcd:2380,http://etcd-2.etcd:2380"]
           # If the members require a certificate, mount it, and add: --open-to, local
