@@ -39,8 +39,8 @@ var classes = map[string]string{"1": "bold", "2": "faint", "31;1": "red bold", "
 var (
 	// textRun matches the colour codes before a piece of text, and that text. The first group has the last code's parameters.
 	textRun = regexp.MustCompile(`(?:\x1b\[([\d;]*)m)*([^\x1b]*)`)
-	// databaseSize matches a size, which depends on how etcd has batched its first writes.
-	databaseSize = regexp.MustCompile(`\d+ kB`)
+	// databaseSize matches a size, which depends on how etcd has batched its writes, and the width that changes with it.
+	databaseSize = regexp.MustCompile(`[\d.]+ [kM]B|textLength="\d+"`)
 )
 
 // picture implements the command "picture", which fails unless an SVG file shows a command line and its output.
