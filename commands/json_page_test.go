@@ -32,6 +32,7 @@ var valueSets = map[string][]string{
 	"gap":            {"discover/health", "NotAsked"},
 	"role":           {"discover/health", "RoleVoter"},
 	"finding":        {"discover/health/measure", "SlowDisk"},
+	"speed":          {"discover/health/measure", "LatencyOK"},
 	"no check":       {"discover/member", "OneVoter"},
 	"source":         {"discover", "SourceDiscovery"},
 	"source state":   {"discover", "SourceUsed"},
