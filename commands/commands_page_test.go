@@ -41,7 +41,7 @@ func commandsPage(program *cli.Command) string {
 		markdownTable("Command", index),
 		"The word `proxy` may be left out before each of its commands, and `member list` is `proxy members`.\n"+
 			"As in etcdctl, flags such as `--endpoints` may stand before the command. `--color` works with all commands.",
-		"The command `help` also has these topics: "+strings.Join(slices.Sorted(maps.Keys(cmdline.Topics)), ", ")+".",
+		"The command `help` has more examples, and these topics: "+strings.Join(slices.Sorted(maps.Keys(cmdline.Topics)), ", ")+".",
 		cmdline.Topics["exit-codes"],
 		paragraphs(details...),
 	) + "\n"
@@ -63,7 +63,7 @@ func commandRows(command *cli.Command, prefix string) (rows [][2]string) {
 type commandEntry struct{ cmdline.Description }
 
 // maxNamedFlags is how many flags of another command the page names.
-const maxNamedFlags = 8
+const maxNamedFlags = 4
 
 // omitRepeatedFlags replaces the rows that the page already has with their names. explained has the command that
 // first had each row. The usual flags become the first rows of the table "Flags".
@@ -104,22 +104,15 @@ func commandLink(name string) string {
 	return fmt.Sprintf("[%s](#%s)", name, strings.ReplaceAll(name, " ", "-"))
 }
 
-// maxExamples is how many of a command's examples the page has. The help has all of them.
-const maxExamples = 2
-
-// usage returns the synopsis and the first examples. It leaves out a synopsis that only repeats the command's name.
+// usage returns the synopsis and the first example; the help has the others. It leaves out a synopsis that only repeats the command's name.
 func (d commandEntry) usage() string {
 	var lines []string
 	if !strings.HasSuffix(d.Synopsis, " [flags]") {
 		lines = append(lines, d.Synopsis, "")
 	}
-	examples := 0
 	for line := range strings.SplitSeq(d.Examples, "\n") {
 		lines = append(lines, strings.TrimPrefix(line, "  "))
 		if !strings.HasSuffix(line, `\`) {
-			examples++
-		}
-		if examples == maxExamples {
 			break
 		}
 	}
