@@ -29,7 +29,7 @@ var workingStates = []connectivity.State{connectivity.Connecting, connectivity.R
 
 // Reuse takes a working connection out of the pool, or returns nil.
 func (d Dialer) Reuse(clientURL string) *Conn {
-	if d.Pool == nil {
+	if d.Pool == nil || (d.OnlyTLS && !member.UsesTLS(clientURL)) { // a step without a login may have connected there
 		return nil
 	}
 	kept, _ := d.Pool.idle.LoadAndDelete(poolKey{clientURL, d.TLS.ServerName})
