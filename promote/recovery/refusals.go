@@ -80,6 +80,16 @@ func checkVoters(own health.Row, others health.Rows) error {
 	return explainUnasked(running, e)
 }
 
+// checkMoved refuses if etcd runs at one of Settings.newAddresses. With TLS, its cluster may be unknown.
+func checkMoved(moved health.Rows) error {
+	running := moved.Where((*health.Row).Runs)
+	if len(running) == 0 {
+		return nil
+	}
+	return refuse(VoterRuns, "stop all members, and compare their data: see `etcdops help no-quorum`; if that is another cluster's etcd, correct initial-cluster",
+		"etcd runs at %s, where initial-cluster has %s", running[0].PeerURLs[0], running[0].Name)
+}
+
 func runningVoters(own health.Row, others health.Rows) health.Rows {
 	return others.Voters().Where(func(m *health.Row) bool { return m.Runs() || holdsClientPort(m, &own) })
 }
