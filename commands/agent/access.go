@@ -43,8 +43,7 @@ func (a *agent) survey(ctx context.Context) discover.Survey {
 	})
 }
 
-// checkAccess returns an error if the next start would refuse the clients of a URL. isKnown is false if that depends on
-// members that don't answer.
+// checkAccess returns an error if the next start would refuse the clients of a URL. isKnown is false if no member answers.
 func (a *agent) checkAccess() (isKnown bool, _ error) {
 	if state := a.promoter.State(); state.Phase.IsMember() {
 		return true, refusal(a.promoter.ForbiddenURLs(state.Plan), a.promoter.ForbiddenHint(state.Plan))
@@ -55,11 +54,10 @@ func (a *agent) checkAccess() (isKnown bool, _ error) {
 		return true, nil
 	}
 	survey := a.survey(a.ctx)
-	verdict := survey.Verdict(a.conf.AllowClientCertCN)
-	if verdict == access.Refused {
+	if !survey.Verdict(a.conf.AllowClientCertCN).Serves() { // as in a running proxy, a silent voter isn't open
 		return true, refusal(forbidden, access.Hint(forbidden...))
 	}
-	return survey.HasAnswer && verdict.Serves(), nil
+	return survey.HasAnswer, nil
 }
 
 // refusal returns the error for forbidden URLs, or nil if there are none.
