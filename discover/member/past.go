@@ -73,9 +73,11 @@ func (p Past) IsFork(now Mark, list []Member) bool {
 		return p.MayFork(list) && p.IsSuspect(now)
 	}
 
-	// A fork that is back in the cluster, with its data or with a copy, has the term of the members that answer now.
-	hasRejoined := slices.ContainsFunc(p.Marks, func(m Mark) bool { return m.isRecent && m.Term == now.Term })
-	isApart := p.HasGoneBack(now) || (p.MarkOf(now.Member).IsFork && !hasRejoined)
+	// A fork that is back in the cluster, or that others have joined, keeps up with a member that has answered since.
+	isApart := p.HasGoneBack(now)
+	if p.MarkOf(now.Member).IsFork {
+		isApart = !slices.ContainsFunc(p.Marks, func(m Mark) bool { return m.isRecent && m.Term == now.Term && !now.isBehind(m) })
+	}
 
 	// After a restore of all members, the others soon answer behind their marks, too.
 	otherForks := slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return !m.IsFork || m.Member == now.Member })

@@ -89,6 +89,18 @@ func TestHiddenForkStaysRefused(t *testing.T) {
 	}
 }
 
+// A restored first member stays behind its mark for long, although new members have joined it.
+func TestHiddenForkEndsWhenOthersJoin(t *testing.T) {
+	restored := Mark{Member: 1, Term: 2, Revision: 40}
+	past := pastOfSize(3).With(Mark{Member: 1, Term: 2, Revision: 30, IsFork: true})
+	if !past.With(Mark{Member: 2, Term: 3, Revision: 100}).IsFork(Mark{Member: 1, Term: 3, Revision: 40}, nil) {
+		t.Error("it is served beside the old cluster, which happens to be in the same term")
+	}
+	if past.With(Mark{Member: 4, Term: 2, Revision: 35}).IsFork(restored, nil) {
+		t.Error("it is still refused beside a member that has joined it")
+	}
+}
+
 func TestPastFollowsTheList(t *testing.T) {
 	past := pastOfSize(3)
 	for name, test := range map[string]struct {
