@@ -142,7 +142,7 @@ func (u *undelete) planPage(keys []*Key) console.Page {
 	}
 
 	u.noteSkipped(&page)
-	if u.Snapshot != "" {
+	if !u.Revisions.isSet() {
 		page.Note("", "Keys that were deleted on purpose since the file was saved come back too.")
 	}
 	if deletions := len(deletionsOf(keys, u.Prefix)); deletions > 1 {
