@@ -118,7 +118,7 @@ if runs_member; then
 	# Only a member that was promoted from a proxy can lose a URL.
 	if proxy_flags >/dev/null && ! keeps_access; then say_step; fi
 	echo "etcdops: the member on this machine uses the new version after:"
-	echo "  systemctl restart etcdops"
+	echo "  etcdops members --may-stop NAME --wait 5m && systemctl restart etcdops"
 elif keeps_access; then
 	systemctl --no-block try-restart etcdops || true # a proxy first completes its open requests
 else
