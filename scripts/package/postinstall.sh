@@ -119,6 +119,7 @@ if runs_member; then
 	if proxy_flags >/dev/null && ! keeps_access; then say_step; fi
 	echo "etcdops: the member on this machine uses the new version after:"
 	echo "  etcdops members --may-stop NAME --wait 5m && systemctl restart etcdops"
+	echo "  With fewer than three voters, only restart it. Writes pause meanwhile."
 elif keeps_access; then
 	systemctl --no-block try-restart etcdops || true # a proxy first completes its open requests
 else
