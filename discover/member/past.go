@@ -20,6 +20,7 @@ type Mark struct {
 	IsFork bool `json:"fork,omitempty"`
 
 	isRecent bool // the member has answered since the proxy has started, and since it last found a new fork
+	isNew    bool // it is recent, and had no mark before
 }
 
 func (m Mark) isBehind(earlier Mark) bool {
@@ -73,10 +74,13 @@ func (p Past) IsFork(now Mark, list []Member) bool {
 		return p.MayFork(list) && p.IsSuspect(now)
 	}
 
-	// A fork that is back in the cluster, or that others have joined, keeps up with a member that has answered since.
+	// A fork's refusal ends when it keeps up with a member that has joined it, or with one that has all of its old data.
+	// An old member with less may be cut off, and lag behind.
 	isApart := p.HasGoneBack(now)
-	if p.MarkOf(now.Member).IsFork {
-		isApart = !slices.ContainsFunc(p.Marks, func(m Mark) bool { return m.isRecent && m.Term == now.Term && !now.isBehind(m) })
+	if own := p.MarkOf(now.Member); own.IsFork {
+		isApart = !slices.ContainsFunc(p.Marks, func(m Mark) bool {
+			return m.Term == now.Term && !now.isBehind(m) && (m.isNew || (m.isRecent && !m.isBehind(own)))
+		})
 	}
 
 	// After a restore of all members, the others soon answer behind their marks, too.
@@ -104,11 +108,12 @@ func (p Past) With(now Mark) Past {
 	}
 	now.Term, now.Revision = max(now.Term, own.Term), max(now.Revision, own.Revision)
 	now.isRecent = !now.IsFork
+	now.isNew = now.isRecent && (own.Member == 0 || own.isNew)
 
 	p.Marks = slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return m == own })
 	if now.IsFork && !own.IsFork {
 		for n := range p.Marks {
-			p.Marks[n].isRecent = false
+			p.Marks[n].isRecent, p.Marks[n].isNew = false, false
 		}
 	}
 	p.Marks = append(p.Marks, now)

@@ -101,6 +101,18 @@ func TestHiddenForkEndsWhenOthersJoin(t *testing.T) {
 	}
 }
 
+// A follower that was cut off before the backup was made doesn't show that the restored member has the cluster's data.
+func TestHiddenForkBesideLaggingMember(t *testing.T) {
+	lagging := Mark{Member: 3, Term: 2, Revision: 2}
+	past := Past{Voters: 3}.With(Mark{Member: 1, Term: 2, Revision: 39}).With(Mark{Member: 2, Term: 2, Revision: 39}).With(lagging)
+	past = past.With(Mark{Member: 1, Term: 2, Revision: 8, IsFork: true}).With(lagging)
+	for _, revision := range []int64{8, 50} { // its own clients may take it past its mark
+		if !past.IsFork(Mark{Member: 1, Term: 2, Revision: revision}, nil) {
+			t.Errorf("it is served at revision %d", revision)
+		}
+	}
+}
+
 func TestPastFollowsTheList(t *testing.T) {
 	past := pastOfSize(3)
 	for name, test := range map[string]struct {
