@@ -80,14 +80,9 @@ func checkVoters(own health.Row, others health.Rows) error {
 	return explainUnasked(running, e)
 }
 
-// checkMoved refuses if etcd runs at one of Settings.newAddresses. With TLS, its cluster may be unknown.
-func checkMoved(moved health.Rows) error {
-	running := moved.Where((*health.Row).Runs)
-	if len(running) == 0 {
-		return nil
-	}
-	return refuse(VoterRuns, "stop all members, and compare their data: see `etcdops help no-quorum`; if that is another cluster's etcd, correct initial-cluster",
-		"etcd runs at %s, where initial-cluster has %s", running[0].PeerURLs[0], running[0].Name)
+// doubt adds to the hint that only the settings have a running member's address. Another cluster's etcd may run there.
+func (e *RefusedError) doubt(m *health.Row) {
+	e.Hint = prose.F("only initial-cluster names %s at %s, so correct that list if this etcd isn't a member; %s", m.Name, m.PeerURLs[0], e.Hint)
 }
 
 func runningVoters(own health.Row, others health.Rows) health.Rows {
