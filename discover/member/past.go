@@ -19,9 +19,11 @@ type Mark struct {
 	// mark, and it would then look like a recovered member.
 	IsFork bool `json:"fork,omitempty"`
 
-	isRecent bool // the member has answered since the proxy has started, and since it last found a new fork
-	isNew    bool // it is recent, and had no mark before
+	first, last turn // the member's first answer, and its last one that wasn't refused
 }
+
+// turn numbers the answers of all members. It is 0 for those from before the proxy's start.
+type turn uint64
 
 func (m Mark) isBehind(earlier Mark) bool {
 	return m.Term < earlier.Term || m.Revision < earlier.Revision
@@ -36,6 +38,8 @@ type Past struct {
 
 	Marks    []Mark    `json:"marks,omitempty"` // the highest for each member, sorted by its ID
 	Rollback *Rollback `json:"went_back,omitempty"`
+
+	turn, forkTurn turn // the last answer, and the last one that showed a new fork
 }
 
 // Rollback records that a cluster has returned to an earlier state, as after a restore with the old token.
@@ -79,7 +83,8 @@ func (p Past) IsFork(now Mark, list []Member) bool {
 	isApart := p.HasGoneBack(now)
 	if own := p.MarkOf(now.Member); own.IsFork {
 		isApart = !slices.ContainsFunc(p.Marks, func(m Mark) bool {
-			return m.Term == now.Term && !now.isBehind(m) && (m.isNew || (m.isRecent && !m.isBehind(own)))
+			isRecent, hasJoined := !m.IsFork && m.last > p.forkTurn, m.first > own.last
+			return isRecent && m.Term == now.Term && !now.isBehind(m) && (hasJoined || !m.isBehind(own))
 		})
 	}
 
@@ -107,15 +112,19 @@ func (p Past) With(now Mark) Past {
 		now.Term, now.Revision = own.Term, own.Revision
 	}
 	now.Term, now.Revision = max(now.Term, own.Term), max(now.Revision, own.Revision)
-	now.isRecent = !now.IsFork
-	now.isNew = now.isRecent && (own.Member == 0 || own.isNew)
+
+	p.turn++
+	now.first, now.last = own.first, own.last
+	if own.Member == 0 {
+		now.first = p.turn
+	}
+	if !now.IsFork {
+		now.last = p.turn
+	} else if !own.IsFork {
+		p.forkTurn = p.turn
+	}
 
 	p.Marks = slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return m == own })
-	if now.IsFork && !own.IsFork {
-		for n := range p.Marks {
-			p.Marks[n].isRecent, p.Marks[n].isNew = false, false
-		}
-	}
 	p.Marks = append(p.Marks, now)
 	slices.SortFunc(p.Marks, func(a, b Mark) int { return cmp.Compare(a.Member, b.Member) })
 	return p

@@ -99,13 +99,19 @@ func TestHiddenForkEndsWhenOthersJoin(t *testing.T) {
 	if past.With(Mark{Member: 4, Term: 2, Revision: 35}).IsFork(restored, nil) {
 		t.Error("it is still refused beside a member that has joined it")
 	}
+
+	// A proxy that was off or cut off meanwhile may hear the new member first.
+	joined := Mark{Member: 4, Term: 2, Revision: 35}
+	if pastOfSize(3).With(joined).With(Mark{Member: 1, Term: 2, Revision: 35, IsFork: true}).With(joined).IsFork(restored, nil) {
+		t.Error("it is still refused beside a member that had joined it before the refusal")
+	}
 }
 
 // A follower that was cut off before the backup was made doesn't show that the restored member has the cluster's data.
 func TestHiddenForkBesideLaggingMember(t *testing.T) {
 	lagging := Mark{Member: 3, Term: 2, Revision: 2}
 	past := Past{Voters: 3}.With(Mark{Member: 1, Term: 2, Revision: 39}).With(Mark{Member: 2, Term: 2, Revision: 39}).With(lagging)
-	past = past.With(Mark{Member: 1, Term: 2, Revision: 8, IsFork: true}).With(lagging)
+	past = past.With(Mark{Member: 1, Term: 2, Revision: 39}).With(Mark{Member: 1, Term: 2, Revision: 8, IsFork: true}).With(lagging)
 	for _, revision := range []int64{8, 50} { // its own clients may take it past its mark
 		if !past.IsFork(Mark{Member: 1, Term: 2, Revision: revision}, nil) {
 			t.Errorf("it is served at revision %d", revision)
