@@ -5,8 +5,6 @@ import (
 	"flag"
 	"net"
 	"os"
-	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"syscall"
@@ -64,13 +62,6 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// saveCPU tunes the runtime of this process. With one thread, it saves the third that threads spend on
-// waking each other, and with rarer garbage collections, a fifth of the rest.
-func saveCPU() {
-	runtime.GOMAXPROCS(1)
-	debug.SetGCPercent(400)
-}
-
 // TestScripts runs the scripts; see scripts/testkit/scripttest for their commands.
 func TestScripts(t *testing.T) {
 	if testing.Short() {
@@ -98,7 +89,7 @@ func etcdops(args []string) error {
 		faststart.Finish()
 	}
 	if len(args) > 0 && args[0] == "etcd" {
-		saveCPU()
+		faststart.SaveCPU()
 	}
 	builtin.Main()
 	env := commands.NewEnv(os.Stdin, os.Stdout, os.Stderr)
@@ -142,7 +133,7 @@ func etcd(args []string) error {
 	if !slices.Contains(args, "--version") {
 		faststart.Finish()
 		faststart.OmitGRPCMetrics()
-		saveCPU()
+		faststart.SaveCPU()
 	}
 	etcdmain.Main(os.Args)
 	return nil

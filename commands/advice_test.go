@@ -109,7 +109,12 @@ func TestAdviceForFillingDatabase(t *testing.T) {
 	c, err := clientv3.NewFromURL(s.expand("$CLIENT"))
 	s.must(err)
 	defer c.Close()
-	for n := 0; s.memberInJSON().DBSize < 7_000_000; n++ {
+	size := func() int64 {
+		status, err := c.Status(t.Context(), s.expand("$CLIENT"))
+		s.must(err)
+		return status.DbSize
+	}
+	for n := 0; size() < 7_000_000; n++ {
 		_, err := c.Put(s.t.Context(), fmt.Sprint(n), strings.Repeat("v", 200_000))
 		s.must(err)
 	}

@@ -16,6 +16,7 @@ import (
 	"etcdops/commands/console"
 	"etcdops/commands/lookup/local"
 	"etcdops/scripts/testkit/confine"
+	"etcdops/scripts/testkit/faststart"
 	"etcdops/scripts/testkit/watchdog"
 )
 
@@ -24,6 +25,9 @@ const mainVariable = "COMMANDS_TEST_MAIN"
 
 func TestMain(m *testing.M) {
 	confine.Connections()
+	faststart.Finish()
+	faststart.OmitGRPCMetrics()
+	faststart.SaveCPU()
 	if os.Getenv(mainVariable) != "" {
 		os.Exit(Main(os.Args, os.Stdin, os.Stdout, os.Stderr))
 	}
