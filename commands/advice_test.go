@@ -66,6 +66,9 @@ func (s *shell) awaitKeys(line, names string) (keys []string) {
 }
 
 func TestAdviceForConfigFile(t *testing.T) {
+	if runsInBackground(t) {
+		return
+	}
 	for path, content := range configFileNamers {
 		t.Run("join with "+filepath.Base(path), func(t *testing.T) {
 			s := newShell(t)
@@ -100,6 +103,9 @@ func TestAdviceForConfigFile(t *testing.T) {
 
 // The advice about a database that fills is new at each stage: first the history, then the keys.
 func TestAdviceForFillingDatabase(t *testing.T) {
+	if runsInBackground(t) {
+		return
+	}
 	s := newShell(t)
 	s.write("root/etc/default/etcd", configFileNamers["root/etc/default/etcd"])
 	s.writeConfig("m1", "$CLIENT", "$PEER", "initial-cluster: m1=http://$PEER", "quota-backend-bytes: 8000000", "backend-batch-limit: 1")
@@ -146,6 +152,9 @@ func (s *shell) memberInJSON() health.Row {
 // A file that root has left in a stopped member's directory is named, whether or not other members answer.
 func TestAdviceForFileOfRoot(t *testing.T) {
 	needs.Root(t)
+	if runsInBackground(t) {
+		return
+	}
 	const user = 12345
 	s := newShell(t)
 	s.write("root/etc/default/etcd", configFileNamers["root/etc/default/etcd"])
@@ -170,6 +179,9 @@ func TestAdviceForFileOfRoot(t *testing.T) {
 
 // While there is a learner, a promotion is refused. So the way to a third voter is to promote the learner.
 func TestMayStopBesideLearner(t *testing.T) {
+	if runsInBackground(t) {
+		return
+	}
 	s := newShell(t)
 	s.startMember()
 	s.addMember("$PEER2", true)

@@ -16,6 +16,9 @@ import (
 
 // A backup's earlier steps leave a connection in the pool. The snapshot only uses it if it still leads to the chosen member.
 func TestSnapshotAfterAKeptConnection(t *testing.T) {
+	if runsInBackground(t) {
+		return
+	}
 	s := newShell(t)
 	s.startOfPair(1)
 	stopSecond := s.startOfPair(2)

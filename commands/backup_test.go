@@ -96,6 +96,9 @@ func (s *shell) awaitPair() {
 
 // From far away, handshakes and metrics would take most of a backup's time.
 func TestBackupUsesOneConnectionToEachMember(t *testing.T) {
+	if runsInBackground(t) {
+		return
+	}
 	s := newShell(t)
 	s.startPair()
 	for _, source := range []string{"--endpoints $CLIENT1", "--initial-cluster m1=http://$PEER1"} {

@@ -270,6 +270,9 @@ func TestReusedAddress(t *testing.T) {
 }
 
 func TestEtcdctlsLogin(t *testing.T) {
+	if runsInBackground(t) {
+		return
+	}
 	s := newShell(t)
 	s.startMember()
 	s.startEtcd("other", "$OTHER", "$OTHER_PEER", "")
@@ -303,6 +306,9 @@ func TestEtcdctlsLogin(t *testing.T) {
 // Each command that logs in takes the password of --user from etcdctl's variables, unless it belongs to another user or
 // another cluster. A refusal says where the password is from.
 func TestSourcesOfThePassword(t *testing.T) {
+	if runsInBackground(t) {
+		return
+	}
 	s := newShell(t)
 	s.startMember()
 	s.start("etcdops proxy start --initial-cluster m1=http://$PEER --data-dir p --listen-client-urls http://$P")

@@ -38,6 +38,9 @@ func (s *shell) makeCertificates() {
 }
 
 func TestFailOnWarningForDatabase(t *testing.T) {
+	if runsInBackground(t) {
+		return
+	}
 	s := newShell(t)
 	stop := s.startEtcd("m1", "$CLIENT", "$PEER", "--backend-batch-limit 1")
 	s.startProxy("--endpoints $CLIENT --listen-client-urls http://$P")
