@@ -18,6 +18,8 @@ type Mark struct {
 	// IsFork means that the member has been refused: see Past.IsFork. Its own clients may raise its revision above the
 	// mark, and it would then look like a recovered member.
 	IsFork bool `json:"fork,omitempty"`
+	// HasJoined means that the member first answered after the last good answer of one that is still refused.
+	HasJoined bool `json:"joined,omitempty"`
 
 	first, last turn // the member's first answer, and its last one that wasn't refused
 }
@@ -83,8 +85,8 @@ func (p Past) IsFork(now Mark, list []Member) bool {
 	isApart := p.HasGoneBack(now)
 	if own := p.MarkOf(now.Member); own.IsFork {
 		isApart = !slices.ContainsFunc(p.Marks, func(m Mark) bool {
-			isRecent, hasJoined := !m.IsFork && m.last > p.forkTurn, m.first > own.last
-			return isRecent && m.Term == now.Term && !now.isBehind(m) && (hasJoined || !m.isBehind(own))
+			isRecent := !m.IsFork && m.last > p.forkTurn
+			return isRecent && m.Term == now.Term && !now.isBehind(m) && (m.HasJoined || !m.isBehind(own))
 		})
 	}
 
@@ -114,7 +116,7 @@ func (p Past) With(now Mark) Past {
 	now.Term, now.Revision = max(now.Term, own.Term), max(now.Revision, own.Revision)
 
 	p.turn++
-	now.first, now.last = own.first, own.last
+	now.HasJoined, now.first, now.last = own.HasJoined, own.first, own.last
 	if own.Member == 0 {
 		now.first = p.turn
 	}
@@ -127,6 +129,9 @@ func (p Past) With(now Mark) Past {
 	p.Marks = slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return m == own })
 	p.Marks = append(p.Marks, now)
 	slices.SortFunc(p.Marks, func(a, b Mark) int { return cmp.Compare(a.Member, b.Member) })
+	for n, m := range p.Marks {
+		p.Marks[n].HasJoined = slices.ContainsFunc(p.Marks, func(fork Mark) bool { return fork.IsFork && (m.HasJoined || m.first > fork.last) })
+	}
 	return p
 }
 
@@ -155,11 +160,14 @@ func (p Past) For(list List) Past {
 	return p
 }
 
-// Rounded returns the Past with each revision rounded down to a power of two, so that it rarely needs to be saved.
+// Rounded returns the Past with each revision rounded down to a power of two, so that it rarely needs to be saved. A
+// fork's mark doesn't rise, and stays exact: otherwise a lagging member could seem to have all of its data.
 func (p Past) Rounded() Past {
 	p.Marks = slices.Clone(p.Marks)
 	for n, m := range p.Marks {
-		p.Marks[n].Revision = 1 << bits.Len64(uint64(m.Revision)) >> 1
+		if !m.IsFork {
+			p.Marks[n].Revision = 1 << bits.Len64(uint64(m.Revision)) >> 1
+		}
 	}
 	return p
 }

@@ -1,6 +1,8 @@
 package member
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"testing"
 )
@@ -116,6 +118,35 @@ func TestHiddenForkBesideLaggingMember(t *testing.T) {
 		if !past.IsFork(Mark{Member: 1, Term: 2, Revision: revision}, nil) {
 			t.Errorf("it is served at revision %d", revision)
 		}
+	}
+}
+
+// restarted returns what a proxy knows after it has saved this Past, and started again.
+func restarted(t *testing.T, past Past) Past {
+	t.Helper()
+	loaded := Past{Voters: past.Voters}
+	saved, err := json.Marshal(past.Rounded())
+	if err := errors.Join(err, json.Unmarshal(saved, &loaded)); err != nil {
+		t.Fatal(err)
+	}
+	return loaded
+}
+
+// A restart of the proxy neither ends a refusal, nor makes it last.
+func TestHiddenForkAfterRestart(t *testing.T) {
+	restored, refused := Mark{Member: 1, Term: 2, Revision: 70}, Mark{Member: 1, Term: 2, Revision: 70, IsFork: true}
+	lagging, joined := Mark{Member: 3, Term: 2, Revision: 66}, Mark{Member: 4, Term: 2, Revision: 50}
+	past := Past{Voters: 3}.With(lagging).With(Mark{Member: 1, Term: 2, Revision: 100}).With(refused)
+	if !restarted(t, past).With(lagging).IsFork(restored, nil) {
+		t.Error("it is served beside a lagging member")
+	}
+
+	past = restarted(t, past.With(joined)).With(joined)
+	if past.IsFork(restored, nil) {
+		t.Error("it is still refused beside a member that has joined it")
+	}
+	if !past.With(restored).With(refused).With(joined).IsFork(restored, nil) {
+		t.Error("a member that has joined after one restore also ends the refusal after the next")
 	}
 }
 
