@@ -82,7 +82,7 @@ func checkVoters(own health.Row, others health.Rows) error {
 
 // doubt adds to the hint that only the settings have a running member's address. Another cluster's etcd may run there.
 func (e *RefusedError) doubt(m *health.Row) {
-	e.Hint = prose.F("only initial-cluster names %s at %s, so correct that list if this etcd isn't a member; %s", m.Name, m.PeerURLs[0], e.Hint)
+	e.Hint = prose.F("only initial-cluster names %s at %s, so correct that list if the etcd there isn't a member; %s", m.Name, m.PeerURLs[0], e.Hint)
 }
 
 func runningVoters(own health.Row, others health.Rows) health.Rows {
