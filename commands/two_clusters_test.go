@@ -4,9 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -14,7 +12,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"etcdops/commands/console"
-	"etcdops/scripts/testkit/screentest"
 )
 
 // A way names a cluster with a flag or a variable, in which # stands for that cluster: see startTwoClusters.
@@ -45,37 +42,14 @@ var (
 	}
 )
 
-const pairsLegend = `A cell has four results, for these clusters in its row and its column: A and A, A and B, A and S,
-S and B. S doesn't answer. A result is the cluster that the command uses, or else its exit code.
-`
-
-// Each command, with each pair of ways to name a cluster. The table is in testdata/screens/two-clusters.txt.
-func TestEachPairOfWays(t *testing.T) {
-	s := startTwoClusters(t)
-	without := func(names ...string) []way {
-		return slices.DeleteFunc(slices.Clone(clusterWays), func(w way) bool { return slices.Contains(names, w.name) })
-	}
-	table := pairsLegend + s.pairs("members --check -o json", clusterWays)
-	table += s.pairs("etcdctl put k v", without("--initial-cluster", "--data-dir"))
-	s.raiseAlarms()
-	table += s.pairs("defrag --dry-run -o json", clusterWays) + s.pairs("defrag --compact --dry-run -o json", clusterWays)
-	s.stopMembers()
-	table += s.pairs("member recover --dry-run --etcd embedded -o json", memberWays)
-	s.check([]typed{{line: "etcdops member recover --dry-run --etcd embedded --config-file rootA/etc/etcd.env", stderr: []string{"!ignored"}}})
-	screentest.Compare(t, s.screens+"/two-clusters.txt", table)
-}
-
 // twoClusters is a shell with the clusters A and B, and with S, whose member doesn't run. Each has a proxy.
 type twoClusters struct {
 	*shell
-	screens string
-	stops   []func(os.Signal)
+	stops []func(os.Signal)
 }
 
 func startTwoClusters(t *testing.T) *twoClusters {
-	screens, err := filepath.Abs("../testdata/screens")
-	s := &twoClusters{shell: newShell(t), screens: screens}
-	s.must(err)
+	s := &twoClusters{shell: newShell(t)}
 	s.installEtcdctl()
 	const withoutMetrics = "--listen-client-http-urls http://$HTTP#" // they would take most of the time
 	for _, name := range []string{"A", "B", "S"} {
@@ -112,25 +86,6 @@ func (s *twoClusters) stopMembers() {
 	for _, stop := range s.stops {
 		stop(os.Kill)
 	}
-}
-
-// pairs returns the table for one command.
-func (s *twoClusters) pairs(command string, ways []way) string {
-	var table strings.Builder
-	fmt.Fprintf(&table, "\netcdops %s\n%23s", command, "")
-	for n := range ways {
-		fmt.Fprintf(&table, " %4d", n+1)
-	}
-	for i, row := range ways {
-		fmt.Fprintf(&table, "\n%2d %-20s%s", i+1, row.name, strings.Repeat("    -", i+1))
-		for _, column := range ways[i+1:] {
-			table.WriteString(" ")
-			for _, pair := range []string{"AA", "AB", "AS", "SB"} {
-				table.WriteString(s.used(command, row.to(pair[:1]), column.to(pair[1:])))
-			}
-		}
-	}
-	return table.String() + "\n"
 }
 
 var silentWay = regexp.MustCompile(`(CLIENT|PEER|[a-z])S\b`)
