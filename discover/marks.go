@@ -22,13 +22,21 @@ import (
 // rollbackNotice is how long a member.Rollback is reported.
 const rollbackNotice = 24 * time.Hour
 
-// CheckMark implements remote.Marks. It only sends requests if the member is suspect.
+// CheckMark implements remote.Marks. It only sends requests if the member is suspect, or is needed as a witness.
 func (f *Follower) CheckMark(ctx context.Context, conn *grpc.ClientConn, header *pb.ResponseHeader) error {
 	before, now := *f.past.Load(), remote.MarkOf(header)
 	if now.Member == 0 || member.ClusterID(header.GetClusterId()) != before.ClusterID {
 		return nil
 	}
 	if !before.IsSuspect(now) {
+		if before.NeedsWitness(now.Member) && awaitCatchUp(ctx, conn) == nil {
+			answer, _, err := remote.WatchNothing(ctx, conn)
+			if err != nil {
+				return err
+			}
+			now = remote.MarkOf(answer.GetHeader())
+			now.IsWitness = true
+		}
 		f.changePast(before.ClusterID, func(p member.Past) member.Past {
 			now.IsFork = p.MarkOf(now.Member).IsFork // another check may have just set that
 			return p.With(now)

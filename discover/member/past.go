@@ -18,14 +18,11 @@ type Mark struct {
 	// IsFork means that the member has been refused: see Past.IsFork. Its own clients may raise its revision above the
 	// mark, and it would then look like a recovered member.
 	IsFork bool `json:"fork,omitempty"`
-	// HasJoined means that the member first answered after the last good answer of one that is still refused.
-	HasJoined bool `json:"joined,omitempty"`
 
-	first, last turn // the member's first answer, and its last one that wasn't refused
+	// IsWitness means that the member has served a linearizable read since the last fork was found. Otherwise it may be
+	// cut off, and its mark says nothing about its cluster.
+	IsWitness bool `json:"-"`
 }
-
-// turn numbers the answers of all members. It is 0 for those from before the proxy's start.
-type turn uint64
 
 func (m Mark) isBehind(earlier Mark) bool {
 	return m.Term < earlier.Term || m.Revision < earlier.Revision
@@ -40,8 +37,6 @@ type Past struct {
 
 	Marks    []Mark    `json:"marks,omitempty"` // the highest for each member, sorted by its ID
 	Rollback *Rollback `json:"went_back,omitempty"`
-
-	turn, forkTurn turn // the last answer, and the last one that showed a new fork
 }
 
 // Rollback records that a cluster has returned to an earlier state, as after a restore with the old token.
@@ -80,19 +75,20 @@ func (p Past) IsFork(now Mark, list []Member) bool {
 		return p.MayFork(list) && p.IsSuspect(now)
 	}
 
-	// A fork's refusal ends when it keeps up with a member that has joined it, or with one that has all of its old data.
-	// An old member with less may be cut off, and lag behind.
+	// A fork's refusal ends when it keeps up with a witness: it is back in its cluster, or new members have joined it.
 	isApart := p.HasGoneBack(now)
-	if own := p.MarkOf(now.Member); own.IsFork {
-		isApart = !slices.ContainsFunc(p.Marks, func(m Mark) bool {
-			isRecent := !m.IsFork && m.last > p.forkTurn
-			return isRecent && m.Term == now.Term && !now.isBehind(m) && (m.HasJoined || !m.isBehind(own))
-		})
+	if p.MarkOf(now.Member).IsFork {
+		isApart = !slices.ContainsFunc(p.Marks, func(m Mark) bool { return m.IsWitness && m.Term == now.Term && !now.isBehind(m) })
 	}
 
 	// After a restore of all members, the others soon answer behind their marks, too.
 	otherForks := slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return !m.IsFork || m.Member == now.Member })
 	return isApart && p.leavesQuorum(1+len(otherForks))
+}
+
+// NeedsWitness reports whether there is a fork, and this member isn't a witness yet.
+func (p Past) NeedsWitness(id MemberID) bool {
+	return !p.MarkOf(id).IsWitness && slices.ContainsFunc(p.Marks, func(m Mark) bool { return m.IsFork })
 }
 
 // HasGoneBack reports whether a member is behind its own mark.
@@ -114,23 +110,15 @@ func (p Past) With(now Mark) Past {
 		now.Term, now.Revision = own.Term, own.Revision
 	}
 	now.Term, now.Revision = max(now.Term, own.Term), max(now.Revision, own.Revision)
-
-	p.turn++
-	now.HasJoined, now.first, now.last = own.HasJoined, own.first, own.last
-	if own.Member == 0 {
-		now.first = p.turn
-	}
-	if !now.IsFork {
-		now.last = p.turn
-	} else if !own.IsFork {
-		p.forkTurn = p.turn
-	}
+	now.IsWitness = !now.IsFork && (now.IsWitness || own.IsWitness)
 
 	p.Marks = slices.DeleteFunc(slices.Clone(p.Marks), func(m Mark) bool { return m == own })
 	p.Marks = append(p.Marks, now)
 	slices.SortFunc(p.Marks, func(a, b Mark) int { return cmp.Compare(a.Member, b.Member) })
-	for n, m := range p.Marks {
-		p.Marks[n].HasJoined = slices.ContainsFunc(p.Marks, func(fork Mark) bool { return fork.IsFork && (m.HasJoined || m.first > fork.last) })
+	if now.IsFork && !own.IsFork {
+		for n := range p.Marks {
+			p.Marks[n].IsWitness = false
+		}
 	}
 	return p
 }
@@ -160,14 +148,11 @@ func (p Past) For(list List) Past {
 	return p
 }
 
-// Rounded returns the Past with each revision rounded down to a power of two, so that it rarely needs to be saved. A
-// fork's mark doesn't rise, and stays exact: otherwise a lagging member could seem to have all of its data.
+// Rounded returns the Past with each revision rounded down to a power of two, so that it rarely needs to be saved.
 func (p Past) Rounded() Past {
 	p.Marks = slices.Clone(p.Marks)
 	for n, m := range p.Marks {
-		if !m.IsFork {
-			p.Marks[n].Revision = 1 << bits.Len64(uint64(m.Revision)) >> 1
-		}
+		p.Marks[n].Revision = 1 << bits.Len64(uint64(m.Revision)) >> 1
 	}
 	return p
 }

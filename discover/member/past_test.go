@@ -1,8 +1,6 @@
 package member
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
 	"testing"
 )
@@ -82,7 +80,7 @@ func TestHiddenForkStaysRefused(t *testing.T) {
 	if !past.IsFork(ahead, nil) || past.MarkOf(1).Revision != 100 {
 		t.Errorf("alone: %+v", past)
 	}
-	past = past.With(Mark{Member: 2, Term: 4, Revision: 100})
+	past = past.With(Mark{Member: 2, Term: 4, Revision: 100, IsWitness: true})
 	if !past.IsFork(ahead, nil) {
 		t.Error("it is served beside a cluster in another term")
 	}
@@ -93,60 +91,36 @@ func TestHiddenForkStaysRefused(t *testing.T) {
 
 // A restored first member stays behind its mark for long, although new members have joined it.
 func TestHiddenForkEndsWhenOthersJoin(t *testing.T) {
-	restored := Mark{Member: 1, Term: 2, Revision: 40}
-	past := pastOfSize(3).With(Mark{Member: 1, Term: 2, Revision: 30, IsFork: true})
-	if !past.With(Mark{Member: 2, Term: 3, Revision: 100}).IsFork(Mark{Member: 1, Term: 3, Revision: 40}, nil) {
+	restored, refused := Mark{Member: 1, Term: 2, Revision: 40}, Mark{Member: 1, Term: 2, Revision: 30, IsFork: true}
+	past := pastOfSize(3).With(refused)
+	if !past.With(Mark{Member: 2, Term: 3, Revision: 100, IsWitness: true}).IsFork(Mark{Member: 1, Term: 3, Revision: 40}, nil) {
 		t.Error("it is served beside the old cluster, which happens to be in the same term")
 	}
-	if past.With(Mark{Member: 4, Term: 2, Revision: 35}).IsFork(restored, nil) {
+
+	joined := Mark{Member: 4, Term: 2, Revision: 35, IsWitness: true}
+	if !past.NeedsWitness(4) || past.With(joined).NeedsWitness(4) || pastOfSize(3).NeedsWitness(4) {
+		t.Error("a member must be asked for a read once, and only beside a fork")
+	}
+	if past = past.With(joined); past.IsFork(restored, nil) {
 		t.Error("it is still refused beside a member that has joined it")
 	}
-
-	// A proxy that was off or cut off meanwhile may hear the new member first.
-	joined := Mark{Member: 4, Term: 2, Revision: 35}
-	if pastOfSize(3).With(joined).With(Mark{Member: 1, Term: 2, Revision: 35, IsFork: true}).With(joined).IsFork(restored, nil) {
-		t.Error("it is still refused beside a member that had joined it before the refusal")
+	if !past.With(restored).With(refused).IsFork(restored, nil) {
+		t.Error("the witness of one restore also ends the refusal after the next")
 	}
 }
 
-// A follower that was cut off before the backup was made doesn't show that the restored member has the cluster's data.
+// A follower that is cut off serves no read. It doesn't show that the restored member has the cluster's data, whether it
+// was heard before the restore or not, and even if it seems to have reached that member's mark, which may be rounded.
 func TestHiddenForkBesideLaggingMember(t *testing.T) {
-	lagging := Mark{Member: 3, Term: 2, Revision: 2}
-	past := Past{Voters: 3}.With(Mark{Member: 1, Term: 2, Revision: 39}).With(Mark{Member: 2, Term: 2, Revision: 39}).With(lagging)
-	past = past.With(Mark{Member: 1, Term: 2, Revision: 39}).With(Mark{Member: 1, Term: 2, Revision: 8, IsFork: true}).With(lagging)
-	for _, revision := range []int64{8, 50} { // its own clients may take it past its mark
-		if !past.IsFork(Mark{Member: 1, Term: 2, Revision: revision}, nil) {
-			t.Errorf("it is served at revision %d", revision)
+	old, refused := Mark{Member: 1, Term: 2, Revision: 32}, Mark{Member: 1, Term: 2, Revision: 8, IsFork: true}
+	for _, lagging := range []Mark{{Member: 3, Term: 2, Revision: 2}, {Member: 3, Term: 2, Revision: 34}} {
+		for _, past := range []Past{Past{Voters: 3}.With(old), Past{Voters: 3}.With(lagging).With(old)} {
+			for _, revision := range []int64{8, 50} { // its own clients may take it past its mark
+				if !past.With(refused).With(lagging).IsFork(Mark{Member: 1, Term: 2, Revision: revision}, nil) {
+					t.Errorf("it is served at revision %d beside %+v", revision, lagging)
+				}
+			}
 		}
-	}
-}
-
-// restarted returns what a proxy knows after it has saved this Past, and started again.
-func restarted(t *testing.T, past Past) Past {
-	t.Helper()
-	loaded := Past{Voters: past.Voters}
-	saved, err := json.Marshal(past.Rounded())
-	if err := errors.Join(err, json.Unmarshal(saved, &loaded)); err != nil {
-		t.Fatal(err)
-	}
-	return loaded
-}
-
-// A restart of the proxy neither ends a refusal, nor makes it last.
-func TestHiddenForkAfterRestart(t *testing.T) {
-	restored, refused := Mark{Member: 1, Term: 2, Revision: 70}, Mark{Member: 1, Term: 2, Revision: 70, IsFork: true}
-	lagging, joined := Mark{Member: 3, Term: 2, Revision: 66}, Mark{Member: 4, Term: 2, Revision: 50}
-	past := Past{Voters: 3}.With(lagging).With(Mark{Member: 1, Term: 2, Revision: 100}).With(refused)
-	if !restarted(t, past).With(lagging).IsFork(restored, nil) {
-		t.Error("it is served beside a lagging member")
-	}
-
-	past = restarted(t, past.With(joined)).With(joined)
-	if past.IsFork(restored, nil) {
-		t.Error("it is still refused beside a member that has joined it")
-	}
-	if !past.With(restored).With(refused).With(joined).IsFork(restored, nil) {
-		t.Error("a member that has joined after one restore also ends the refusal after the next")
 	}
 }
 
