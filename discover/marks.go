@@ -31,7 +31,7 @@ func (f *Follower) CheckMark(ctx context.Context, conn *grpc.ClientConn, header 
 	if !before.IsSuspect(now) {
 		if before.NeedsWitness(now.Member) && awaitCatchUp(ctx, conn) == nil {
 			answer, _, err := remote.WatchNothing(ctx, conn)
-			if err != nil {
+			if err := cmp.Or(err, remote.CheckMember(answer.GetHeader(), member.Member{ID: now.Member, ClusterID: before.ClusterID})); err != nil {
 				return err
 			}
 			now = remote.MarkOf(answer.GetHeader())

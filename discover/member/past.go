@@ -75,7 +75,7 @@ func (p Past) IsFork(now Mark, list []Member) bool {
 		return p.MayFork(list) && p.IsSuspect(now)
 	}
 
-	// A fork's refusal ends when it keeps up with a witness: it is back in its cluster, or new members have joined it.
+	// A fork's refusal ends when it keeps up with a witness, as it does if it is back in its cluster, or new members have joined it.
 	isApart := p.HasGoneBack(now)
 	if p.MarkOf(now.Member).IsFork {
 		isApart = !slices.ContainsFunc(p.Marks, func(m Mark) bool { return m.IsWitness && m.Term == now.Term && !now.isBehind(m) })
