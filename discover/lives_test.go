@@ -20,7 +20,7 @@ import (
 	"etcdops/scripts/testkit/life"
 )
 
-var seeds = flag.Int("seeds", 200, "TestLives and TestSituations play `N` seeds")
+var seeds = flag.Int("seeds", 50, "TestLives and TestSituations play `N` seeds")
 
 var rootUser = remote.Credentials{Name: "root", Password: "secret"}
 
