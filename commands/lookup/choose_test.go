@@ -16,6 +16,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/urfave/cli/v2"
 
@@ -145,9 +146,11 @@ func TestPrecedence(t *testing.T) {
 				f.Environ = append(f.Environ, words[0])
 			}
 			app := cli.App{Flags: config.Flags(nil), Action: func(c *cli.Context) error {
-				if got := chosen(t, f, c, words[0]); got != test.want {
-					t.Errorf("%s, with %q: got %q, want %q", test.line, test.machine, got, test.want)
-				}
+				synctest.Test(t, func(t *testing.T) { // so that no agent counts as silent on a slow machine
+					if got := chosen(t, f, c, words[0]); got != test.want {
+						t.Errorf("%s, with %q: got %q, want %q", test.line, test.machine, got, test.want)
+					}
+				})
 				return nil
 			}}
 			must(t, app.Run(words))

@@ -1,13 +1,18 @@
 package collect
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 
+	"etcdops/discover/health"
 	"etcdops/discover/member"
+	"etcdops/scripts/testkit/fake"
 )
 
 func TestPeerPortIsEvidence(t *testing.T) {
@@ -17,6 +22,10 @@ func TestPeerPortIsEvidence(t *testing.T) {
 			fmt.Fprint(w, list)
 		}))
 		t.Cleanup(s.Close)
+		address := s.Listener.Addr().String()
+		fake.DialPipes(t, map[string]func(context.Context) (net.Conn, error){address: func(context.Context) (net.Conn, error) {
+			return new(net.Dialer).DialContext(t.Context(), "tcp", address) // without the deadline, which would pass in real time
+		}})
 		return s.URL
 	}
 	type evidence struct {
@@ -35,7 +44,10 @@ func TestPeerPortIsEvidence(t *testing.T) {
 		"another cluster":       {serve(httptest.NewServer, "b", `[null, {"clientURLs": ["http://a:1"]}]`), evidence{other: 0xb, served: true}},
 		"one that never served": {serve(httptest.NewServer, "b", `[{"name": "m1"}]`), evidence{other: 0xb}},
 	} {
-		m := new(Inspector).Inspect(t.Context(), []member.Member{{ClusterID: 0xa, ID: 1, PeerURLs: []string{test.url}}})[0]
+		var m health.Row
+		synctest.Test(t, func(t *testing.T) { // its clock stands still while a real socket is waited for
+			m = new(Inspector).Inspect(t.Context(), []member.Member{{ClusterID: 0xa, ID: 1, PeerURLs: []string{test.url}}})[0]
+		})
 		if got := (evidence{m.Runs(), m.PeerNoTLS, m.OtherClusterServed, m.OtherClusterID}); got != test.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, test.want)
 		}
