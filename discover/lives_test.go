@@ -28,7 +28,7 @@ var rootUser = remote.Credentials{Name: "root", Password: "secret"}
 const maxRefreshes = life.Machines + 2
 
 // TestLives plays random lives of a cluster whose members replay their whole log at each start, as etcd 3.5 does before
-// its first snapshot. To repeat one: go test ./discover -run 'TestLives/^17$'.
+// its first snapshot. To repeat one: go test ./discover -run 'TestLives/^17$' -seeds 17.
 func TestLives(t *testing.T) {
 	playSeeds(t, func(t *testing.T, seed int) {
 		plan := life.New(seed, 1, 20)

@@ -31,7 +31,8 @@ func (f *Follower) CheckMark(ctx context.Context, conn *grpc.ClientConn, header 
 	if !before.IsSuspect(now) {
 		if before.NeedsWitness(now.Member) && awaitCatchUp(ctx, conn) == nil {
 			answer, _, err := remote.WatchNothing(ctx, conn)
-			if err := cmp.Or(err, remote.CheckMember(answer.GetHeader(), member.Member{ID: now.Member, ClusterID: before.ClusterID})); err != nil {
+			asked := member.Member{ID: now.Member, ClusterID: before.ClusterID, Name: f.nameOf(now.Member, nil)}
+			if err := cmp.Or(err, remote.CheckMember(answer.GetHeader(), asked)); err != nil {
 				return err
 			}
 			now = remote.MarkOf(answer.GetHeader())
@@ -113,10 +114,14 @@ func (f *Follower) judgeSuspect(before member.Past, now member.Mark, list []memb
 			"hint", prose.Text("restart the programs that watch keys or log in; see `etcdops proxy status`"))
 	}
 	if now.IsFork {
-		name := cmp.Or(member.ByID(append(list, f.knownMembers()...), now.Member).Name, "member "+now.Member.String())
-		return &member.WrongClusterError{Pinned: before.ClusterID, Seen: before.ClusterID, Revision: now.Revision, Fork: name}
+		return &member.WrongClusterError{Pinned: before.ClusterID, Seen: before.ClusterID, Revision: now.Revision, Fork: f.nameOf(now.Member, list)}
 	}
 	return nil
+}
+
+// nameOf returns a member's name in this list or a known one, or else its ID.
+func (f *Follower) nameOf(id member.MemberID, list []member.Member) string {
+	return cmp.Or(member.ByID(append(list, f.knownMembers()...), id).Name, "member "+id.String())
 }
 
 // knownMembers returns the members of the last list, and of the earlier ones.

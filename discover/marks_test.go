@@ -1,7 +1,9 @@
 package discover
 
 import (
+	"errors"
 	"os"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +11,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"etcdops/discover/member"
+	"etcdops/discover/remote"
 	"etcdops/scripts/testkit/life"
 )
 
@@ -46,6 +49,23 @@ func TestMarksCostNoRequestAndFewWrites(t *testing.T) {
 		}
 		if saved := NewFollower(config).past.Load().MarkOf(1); writes != 4 || saved.Revision != 4096 {
 			t.Errorf("the file was written %d times, and has %+v", writes, saved)
+		}
+	})
+}
+
+// Behind a load balancer, the member that has served the read may not be the one that has answered the ping.
+func TestWitnessAnswersItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, _ := followOne(t)
+		f.changePast(7, func(p member.Past) member.Past { return p.With(member.Mark{Member: 3, IsFork: true}) })
+		conn := (&fakeLife{t: t}).connTo(1)
+		defer conn.Close()
+		err := f.CheckMark(t.Context(), conn, &pb.ResponseHeader{ClusterId: 7, MemberId: 2, RaftTerm: 2, Revision: 50})
+		if !errors.Is(err, remote.ErrOtherMember) || !strings.Contains(err.Error(), "not member "+member.MemberID(2).String()) {
+			t.Errorf("got %v", err)
+		}
+		if marks := f.past.Load().Marks; len(marks) != 1 {
+			t.Errorf("got the marks %+v", marks)
 		}
 	})
 }
