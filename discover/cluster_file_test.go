@@ -223,13 +223,17 @@ func FuzzDecodeClusterFile(f *testing.F) {
 	})
 }
 
-// The cluster files of 1.3.0 and 2.0.0 open whole: they are written again as they were.
+// The cluster files from 1.3.0 on open whole: they are written again as they were.
 func TestReleasedClusterFiles(t *testing.T) {
 	for name, want := range map[string]choice.Pin{
 		"598bb7ab":        {Basis: choice.Unrecorded},
 		"3b823699":        {Basis: choice.Found},
 		"3b823699-stray":  {Basis: choice.Found, StrayOf: 0x05eafe03f8e070e3},
 		"3b823699-chosen": {Basis: choice.Chosen},
+
+		"9d8cf6a8-alone":     {Basis: choice.Found},
+		"9d8cf6a8-fork":      {Basis: choice.Found},
+		"9d8cf6a8-went-back": {Basis: choice.Found},
 	} {
 		dataDir := "../testdata/data-dirs/" + name
 		file, err := readClusterFile(clusterFilePath(dataDir))

@@ -76,6 +76,7 @@ func TestReleasedJournals(t *testing.T) {
 		promotedOpen:                    "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 		"da7055b9-certificates.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 
+		"9d8cf6a8-promoted.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
 		"e041bca5-promoted.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member member",
 		"740804b0-proposed.journal": "planned planned planned learner learner maybe-voter voter voter finishing finishing member",
 		"7c1f8e5-demoted.journal":   "planned planned planned learner learner maybe-voter voter voter finishing finishing member leaving left",
@@ -167,6 +168,37 @@ func TestReleasedListenPeerURLsFrom(t *testing.T) {
 		dir, _ := cutJournal(t, name, 10)
 		if got := openDir(t, dir).journal.stored.ListenPeerURLsFrom; got != want {
 			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+}
+
+// The member of 2.1.0 advertises https://node4:12379, and has kept the proxy's URL. At its next start, it only listens at
+// the name's address, and checks the Host at the proxy's URL.
+func TestReleasedClientAccess(t *testing.T) {
+	dir, _ := cutJournal(t, "9d8cf6a8-promoted.journal", 11)
+	p := openDir(t, dir)
+	p.ClientURLs = []string{"http://localhost:2379"}
+	stored := p.journal.stored
+	if got := p.MemberSettings(&stored)[hostWhitelistFlag]; !strings.Contains(got, ",Node4.example.com,") {
+		t.Errorf("the stored names give the whitelist %q", got)
+	}
+
+	stored.MoreClientURLs = nil // only AvoidsWildcard makes a start derive them again
+	plan := p.restrict(stored, nil)
+	if want := []string{"https://10.55.0.4:12379"}; !slices.Equal(plan.MoreClientURLs, want) {
+		t.Errorf("it also listens at %q, want %q", plan.MoreClientURLs, want)
+	}
+	if !p.ChecksHost(&plan) {
+		t.Error("it answers to any Host")
+	}
+}
+
+// m2 has joined after the promotion, so only the entry of the member's stop has its peer URL.
+func TestReleasedLastPeerURLs(t *testing.T) {
+	for entries, want := range map[int]bool{10: false, 11: true} {
+		dir, _ := cutJournal(t, "9d8cf6a8-promoted.journal", entries)
+		if got := openDir(t, dir).knownPeerURLs(); slices.Contains(got, "http://10.55.0.2:2380") != want {
+			t.Errorf("after %d entries, a start asks %q", entries, got)
 		}
 	}
 }

@@ -76,7 +76,7 @@ func TestOldAgentIsRefused(t *testing.T) {
 }
 
 func TestReleasedRegistrations(t *testing.T) {
-	for _, release := range []string{"ba54547", "7c1f8e5", "96824d5e", "056e7863", "0f07a4c5", "e041bca5", "740804b0", "da7055b9", "598bb7ab", "3b823699"} {
+	for _, release := range []string{"ba54547", "7c1f8e5", "96824d5e", "056e7863", "0f07a4c5", "e041bca5", "740804b0", "da7055b9", "598bb7ab", "3b823699", "9d8cf6a8"} {
 		text, err := os.ReadFile("../../testdata/data-dirs/" + release + "-registration.json")
 		if err != nil {
 			t.Fatal(err)
