@@ -37,9 +37,10 @@ func (p *Promoter) copyCAs(settings map[string]string) map[string]string {
 func copyCA(dir *datadir.Dir, flag, original string) error {
 	cas, problem := userfile.ReadCAs(original)
 	fail := func(err error) error { return errors.Join(err, dir.Remove(copyName(flag))) }
+	if err := checkSafeForEtcd(dir); err != nil {
+		return fail(err)
+	}
 	switch last := readCopy(dir, flag, original); {
-	case !isSafeForCopies(dir):
-		return fail(fmt.Errorf("user %d could replace the data directory", dir.Other))
 	case !last.IsEmpty() && (cas.IsEmpty() || cas.Equal(last)): // without a write, a full disk does no harm
 		return nil
 	case cas.IsEmpty():
@@ -61,25 +62,38 @@ func CopiesCAs(dataDir string) bool {
 		return true // a start creates the directory, or fails for that reason
 	}
 	defer dir.Close()
-	return isSafeForCopies(dir)
+	return checkSafeForEtcd(dir) == nil
 }
 
-// isSafeForCopies reports whether etcd may open a copy by its path, which root must not do if another user controls it.
-func isSafeForCopies(dir *datadir.Dir) bool { return dir.Other == 0 || os.Geteuid() != 0 }
+// checkSafeForEtcd returns an error unless etcd may open the directory's files by their paths. Root must not do that if
+// another user controls them.
+func checkSafeForEtcd(dir *datadir.Dir) error {
+	if dir.Other != 0 && os.Geteuid() == 0 {
+		return fmt.Errorf("user %d could replace the data directory", dir.Other)
+	}
+	return nil
+}
 
 // readCopy returns the CAs in a flag's copy, under the original's path. A copy of another file doesn't count, nor does one
 // that another user may have written.
 func readCopy(dir *datadir.Dir, flag, original string) userfile.Bundle {
-	var text []byte
-	if file, err := dir.OpenFile(copyName(flag), os.O_RDONLY); err == nil {
-		defer file.Close()
-		text, _ = datadir.ReadAll(file) // after an error, there is no text
-	}
+	text := readOwnFile(dir, copyName(flag))
 	if !bytes.HasPrefix(text, []byte(copyHeading(original))) {
 		return userfile.Bundle{}
 	}
 	blocks, _ := userfile.PEM(original, text, userfile.Certificate)
 	return userfile.ParseBundle(original, blocks.DER)
+}
+
+// readOwnFile returns the content of a file, or nil if it can't be read, or if another user may have written it.
+func readOwnFile(dir *datadir.Dir, name string) []byte {
+	file, err := dir.OpenFile(name, os.O_RDONLY)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	text, _ := datadir.ReadAll(file) // after an error, there is no text
+	return text
 }
 
 func copyName(flag string) string { return flag + ".pem" }

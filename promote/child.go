@@ -70,6 +70,9 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 	flags := etcd.WithoutFlag(plan.EtcdFlags, httpURLsFlag)
 	p.log = etcd.LogOf(p.MemberSettings(plan))
 	overrides := p.copyCAs(p.MemberSettings(plan))
+	loaded := p.tlsSetup() // before etcd reads the files, so that no change is missed
+	loaded.gateway = p.prepareGateway(loaded)
+	maps.Copy(overrides, loaded.gateway.overrides)
 	maps.Copy(overrides, p.log.Overrides())
 	for name := range overrides {
 		flags = etcd.WithoutFlag(flags, name)
@@ -98,7 +101,6 @@ func (p *Promoter) startEtcd(ctx context.Context) error {
 		cmd.Env = append(cmd.Env, etcd.Variable(name)+"="+value)
 	}
 
-	loaded := p.tlsSetup() // before etcd reads the files, so that no change is missed
 	process, err := p.log.Start(cmd, p.Log)
 	if err != nil {
 		return err

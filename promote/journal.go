@@ -250,10 +250,10 @@ func (j *journal) tryLock() error {
 	return err
 }
 
-// delete deletes the journal and the copies of the CAs. After that, the process is an ordinary proxy again.
+// delete deletes the journal and etcd's TLS files. After that, the process is an ordinary proxy again.
 func (j *journal) delete() error {
-	for _, flag := range caFlags {
-		_ = j.dir.Remove(copyName(flag)) // a copy that is left does no harm
+	for _, name := range []string{copyName(caFlags[0]), copyName(caFlags[1]), gatewayPair, gatewayCAs} {
+		_ = j.dir.Remove(name) // a file that is left does no harm
 	}
 	if err := errors.Join(j.dir.Remove(j.name), j.dir.Sync()); err != nil {
 		return fmt.Errorf("delete the journal: %w", err)

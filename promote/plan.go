@@ -176,7 +176,8 @@ func (p *Plan) renamed(dir string) string { return dir + "." + p.Stamp }
 
 // Variables returns all settings of the new member, including the flags after --, so etcd needs nothing else.
 // The first ones are the same as in the output of "etcdctl member add". Unset lists the variables that would
-// make etcd start as a proxy, use a discovery service, or read a file instead.
+// make etcd start as a proxy, use a discovery service, or read a file instead, and those that would give its JSON gateway
+// the proxy's certificate.
 func (p *Promoter) Variables(plan *Plan, initialCluster string) Variables {
 	list := func(urls []string) string { return strings.Join(urls, ",") }
 	v := Variables{
@@ -205,6 +206,9 @@ func (p *Promoter) Variables(plan *Plan, initialCluster string) Variables {
 		if isForProxies(name) || name == "initial-cluster-token" || name == "config-file" {
 			v.Unset = append(v.Unset, etcd.Variable(name))
 		}
+	}
+	if p.TLS[gatewayCertFlag] != "" && settings[gatewayCertFlag] == "" {
+		v.Unset = append(v.Unset, etcd.Variable(gatewayCertFlag), etcd.Variable(gatewayKeyFlag))
 	}
 	slices.Sort(v.Unset)
 	v.Unset = slices.Compact(v.Unset)

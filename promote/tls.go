@@ -16,7 +16,7 @@ type EtcdTLS struct {
 	ChangedCAs     []string        // the files from which a restart would give etcd other CAs than it has
 	UnusableCAs    []prose.Problem // why etcd couldn't load a CA file of which it gets no copy
 	RefusesClients *prose.Problem  // the file because of which etcd fails each new TLS connection of a client, or nil
-	Warnings       []prose.Problem // the same for peers, and the other faults in the CA files
+	Warnings       []prose.Problem // the same for peers, and the other faults in the CAs and the gateway's files
 }
 
 // tlsSetup is what an etcd got when it was started.
@@ -27,6 +27,8 @@ type tlsSetup struct {
 	cas      map[string]userfile.Bundle // by the name of their flag
 
 	forClients, forPeers bool // whether it listens at such URLs with TLS
+
+	gateway gateway // only known for an etcd that this process has started
 }
 
 // EtcdTLS returns the state of the last etcd that was started. It reads its files.
@@ -86,6 +88,10 @@ func (s tlsSetup) read() (now EtcdTLS) {
 		} else { // clients keep working while the links stay open
 			now.Warnings = append(now.Warnings, *problem)
 		}
+	}
+
+	if problem := s.gateway.problem; problem != nil {
+		now.Warnings = append(now.Warnings, *problem)
 	}
 
 	delete(loaded, "")

@@ -3,6 +3,7 @@ package proxy
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -50,10 +51,32 @@ func (s *Server) SetTLS(listenConf, memberConf *tls.Config) {
 	s.memberTLS.Store(memberConf)
 }
 
+// Gateway is the JSON gateway of an etcd that shares the proxy's ports. It connects to those ports, so it reaches the proxy
+// while that gets the new connections.
+type Gateway interface {
+	// GatewayCertificate returns its self-signed client certificate, or nil if there is none.
+	GatewayCertificate() *x509.Certificate
+}
+
+// listenConfig returns the configuration for a new connection. If the proxy refused the gateway, etcd would fail its JSON
+// calls, and go on doing so after the hand-over, until gRPC's backoff has passed.
+func (s *Server) listenConfig() *tls.Config {
+	conf := s.listenTLS.Load()
+	if s.Gateway == nil || conf.ClientCAs == nil {
+		return conf
+	}
+	if cert := s.Gateway.GatewayCertificate(); cert != nil {
+		conf = conf.Clone()
+		conf.ClientCAs = conf.ClientCAs.Clone()
+		conf.ClientCAs.AddCert(cert)
+	}
+	return conf
+}
+
 // handshake counts and logs failures. It logs no data from the client. It ignores clients that just
 // disconnect, because they may only have checked whether the port is open.
 func (s *Server) handshake(ctx context.Context, c net.Conn) (net.Conn, error) {
-	t := tls.Server(c, s.listenTLS.Load())
+	t := tls.Server(c, s.listenConfig())
 	ctx, cancel := context.WithTimeout(ctx, s.HeaderTimeout)
 	defer cancel()
 	err := t.HandshakeContext(ctx)

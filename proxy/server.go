@@ -60,6 +60,7 @@ type Server struct {
 	// Leaving is the member that a demotion is about to stop, or 0. It gets no requests, because etcd drops
 	// those that arrive as it closes their connection.
 	Leaving member.MemberID
+	Gateway Gateway // may be nil
 	// ExplainMember describes a TLS error from a member: see probe.Options.
 	ExplainMember func(err error) error
 	Logger        *slog.Logger

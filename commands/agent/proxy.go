@@ -124,7 +124,7 @@ func urlStrings(urls []url.URL) (texts []string) {
 // serve starts a proxy on the ports that listen has opened. Beside etcd, it then makes all new connections reach the
 // proxy.
 func (a *agent) serve() error {
-	s := &proxy.Server{Options: a.listenOptions(), Ports: a.ports, Members: a.members, Marks: a.follower, Logger: a.logger}
+	s := &proxy.Server{Options: a.listenOptions(), Ports: a.ports, Members: a.members, Marks: a.follower, Gateway: a.promoter, Logger: a.logger}
 	// Leave out the optional URLs that listen has skipped, because a member may be listening there.
 	s.ListenClientURLs = a.withoutHTTPURLs(s.ListenClientURLs, func(u url.URL) bool {
 		return !slices.Contains(a.ports.URLs(), u.String())

@@ -28,6 +28,7 @@ func TestEtcdSettings(t *testing.T) {
 			settings{args: "--max-connections 9 --cert-file /c --key-file /k --quota-backend-bytes 5", environ: map[string]string{"ETCD_NAME": "p"}},
 			want{"cert-file": "/c", "key-file": "/k", "quota-backend-bytes": "5", "name": "p"},
 		},
+		"not the proxy's client certificate": {settings{args: "--cert /c --client-key-file /k"}, want{}},
 		"as the proxy understood it": {
 			settings{args: "--max-concurrent-streams 010 --listen-metrics-urls http://a:1/, --discovery-dial-timeout 500", environ: map[string]string{"ETCD_CORS": "http://a:1, http://b:1", "ETCD_AUTO_TLS": "0"}},
 			want{"max-concurrent-streams": "10", "listen-metrics-urls": "http://a:1", "discovery-dial-timeout": "500ms", "cors": "http://a:1,http://b:1", "auto-tls": "false"},
@@ -165,6 +166,7 @@ func TestFileMeansTheSameToEtcd(t *testing.T) {
 		}
 	}
 	tried := map[string]bool{"log-format": true, "client-crl-file": true, "peer-crl-file": true, "raft-read-timeout": true, "raft-write-timeout": true} // the last four have no key
+	tried["client-cert-file"], tried["client-key-file"] = true, true
 	for key, values := range keys {
 		for _, value := range values {
 			t.Run(key+": "+value, func(t *testing.T) {
@@ -174,6 +176,7 @@ func TestFileMeansTheSameToEtcd(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				want.ClientTLSInfo.ClientCertFile, want.ClientTLSInfo.ClientKeyFile = "", "" // these are only the proxy's
 				for name := range passed {
 					tried[name] = true
 				}

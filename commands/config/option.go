@@ -28,7 +28,7 @@ type option struct {
 	example string // example URLs, for hints
 	kind    kind   // follows from the field, unless it is set
 
-	proxyOnly bool // doesn't exist in etcd, so a promoted member doesn't get it
+	proxyOnly bool // a promoted member doesn't get it, usually because it doesn't exist in etcd
 
 	values []string // the allowed values, if there is a fixed set
 	also   []string // other allowed values, not shown in the help

@@ -63,8 +63,9 @@ func (c *Config) options() []option {
 			option{name: "discovery-password", field: &d.DiscoveryClient.Login.Password, usage: "`PASSWORD` of --discovery-user"}),
 
 		group("Connections to members",
-			option{name: "client-cert-file", field: &c.ClientCertFile, usage: "client certificate `FILE`, the same as --cert; if neither is set, --cert-file is used"},
-			option{name: "client-key-file", field: &c.ClientKeyFile, usage: "private key `FILE` for --client-cert-file, the same as --key"},
+			// etcd has these two as well, but would lend this certificate's user to its JSON clients: see promote/gateway.go.
+			option{name: "client-cert-file", proxyOnly: true, field: &c.ClientCertFile, usage: "client certificate `FILE`, the same as --cert; if neither is set, --cert-file is used"},
+			option{name: "client-key-file", proxyOnly: true, field: &c.ClientKeyFile, usage: "private key `FILE` for --client-cert-file, the same as --key"},
 			option{name: "tls-server-name", proxyOnly: true, field: &c.TLSServerNames, usage: "accept these `NAMES` in the members' certificates, instead of the hosts of their URLs"},
 			option{name: "allow-client-cert-cn", proxyOnly: true, field: &c.AllowClientCertCN, usage: "with auth enabled, treat clients without a token as the user in the proxy's certificate"},
 			option{name: "peer-cert-file", field: &c.PeerCertFile, usage: "certificate `FILE` for peer URLs"},

@@ -2,7 +2,6 @@ package preflight
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -12,6 +11,7 @@ import (
 	"etcdops/discover/prose"
 	"etcdops/discover/quote"
 	"etcdops/discover/userfile"
+	"etcdops/promote"
 	"etcdops/promote/etcd"
 )
 
@@ -67,9 +67,42 @@ func (c *check) clientCertificates(chain []*x509.Certificate, roots *x509.CertPo
 		}
 	}
 
-	// To serve JSON requests, etcd connects to its own port over gRPC. It uses its client certificate
-	// or, if there is none, the port's server certificate (grpcGatewayDial in server/embed/etcd.go;
-	// baseConfig in client/pkg/transport/listener.go).
+	if c.acceptsProxy(roots) && promote.HasGateway(c.settings) {
+		c.gateway(chain, roots, revoked)
+	}
+}
+
+// acceptsProxy refuses CAs that didn't sign the proxy's certificate, because other machines' proxies probably have the same CA.
+func (c *check) acceptsProxy(roots *x509.CertPool) bool {
+	// If the other members ask for no certificate, the service's CA may only be meant for its local clients.
+	othersRequire := c.Plan.OthersRequireCertificates != nil && *c.Plan.OthersRequireCertificates
+	if !othersRequire && !etcd.HasFlag(c.Plan.EtcdFlags, "trusted-ca-file") {
+		return true
+	}
+
+	path := c.promoter.TLS.Files().Cert
+	if chain := readChain(path); len(chain) > 0 && errors.As(verify(chain, roots, x509.ExtKeyUsageClientAuth), new(x509.UnknownAuthorityError)) {
+		c.refuseHere("use the same CA as the other members", "etcd would refuse clients such as this proxy: %s isn't signed by the CA in %s", path, c.file("trusted-ca-file"))
+		return false
+	}
+	return true
+}
+
+// gateway checks that etcd can serve JSON, for which it connects to its own port over gRPC. chain is its server certificate.
+func (c *check) gateway(chain []*x509.Certificate, roots *x509.CertPool, revoked *x509.RevocationList) {
+	const without = "if no client uses JSON, add: -- --enable-grpc-gateway=false"
+	if c.settings["client-cert-allowed-hostname"] != "" {
+		// This setting also applies to etcd's connection to its own port. It makes etcd refuse
+		// every certificate that wasn't verified, and on this connection, etcd verifies none.
+		c.refuseHere("remove that setting; or, "+without, "etcd would refuse all JSON requests because of --client-cert-allowed-hostname")
+		return
+	}
+	if c.Plan.GetsGatewayCertificate() {
+		return
+	}
+
+	// etcd presents its client certificate or, if there is none, its server certificate (baseConfig in
+	// client/pkg/transport/listener.go).
 	certFile := c.settings["cert-file"]
 	if c.settings["client-cert-file"] != "" && c.Plan.Binary.SharesPorts() { // etcd 3.4 has no such flag
 		if certFile, chain = c.settings["client-cert-file"], c.loadPair("client-cert-file", "client-key-file"); chain == nil {
@@ -80,17 +113,7 @@ func (c *check) clientCertificates(chain []*x509.Certificate, roots *x509.CertPo
 	if slices.ContainsFunc(revoked.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(chain[0].SerialNumber) == 0 }) {
 		err = errors.New("it was revoked")
 	}
-
-	const without = "if no client uses JSON, add: -- --enable-grpc-gateway=false"
-	switch {
-	case errors.As(err, new(x509.UnknownAuthorityError)) && etcd.HasFlag(c.Plan.EtcdFlags, "trusted-ca-file") && c.settings["client-cert-file"] != "":
-		c.refuseHere("use the same CA as the other members", "etcd would refuse clients such as this proxy: %s isn't signed by the CA in %s", certFile, c.file("trusted-ca-file"))
-	case !etcd.IsOn(cmp.Or(c.settings["enable-grpc-gateway"], "true")): // without the gateway, etcd doesn't connect to itself
-	case c.settings["client-cert-allowed-hostname"] != "":
-		// This setting also applies to etcd's connection to its own port. It makes etcd refuse
-		// every certificate that wasn't verified, and on this connection, etcd verifies none.
-		c.refuseHere("remove that setting; or, "+without, "etcd would refuse all JSON requests because of --client-cert-allowed-hostname")
-	case err != nil:
+	if err != nil {
 		c.refuseHere("get a certificate that is also valid for clients (clientAuth); or, "+without,
 			"etcd would refuse all JSON requests, because it wouldn't accept %s as a client certificate: %v", certFile, err)
 	}

@@ -49,7 +49,7 @@ func (c *check) findCertificate(role, ca string, urls []string) (found string) {
 // nearbyFiles returns the proxy's CA, and the files in the directories of the known certificates.
 func (c *check) nearbyFiles() []string {
 	files := []string{c.promoter.CAFile}
-	for _, known := range []string{c.promoter.CAFile, c.settings["client-cert-file"], c.settings["cert-file"], c.settings["peer-cert-file"]} {
+	for _, known := range []string{c.promoter.CAFile, c.promoter.TLS["client-cert-file"], c.settings["cert-file"], c.settings["peer-cert-file"]} {
 		entries, _ := os.ReadDir(filepath.Dir(known))
 		for _, entry := range entries {
 			path := filepath.Join(filepath.Dir(known), entry.Name())

@@ -113,8 +113,23 @@ func TestChecks(t *testing.T) {
 		"the gateway has another client certificate": {func(_ *testing.T, c *check) {
 			tls(c)
 			c.promoter.Settings["trusted-ca-file"] = filepath.Join(files, "ca.pem")
-			c.promoter.Settings["client-cert-file"], c.promoter.Settings["client-key-file"] = filepath.Join(others, "client.pem"), filepath.Join(others, "client-key.pem")
+			c.Plan.EtcdFlags = append(c.Plan.EtcdFlags, "--client-cert-file", filepath.Join(others, "client.pem"), "--client-key-file", filepath.Join(others, "client-key.pem"))
 		}, "wouldn't accept " + filepath.Join(others, "client.pem")},
+		"the clients' CA didn't sign the server certificate": {func(_ *testing.T, c *check) {
+			tls(c)
+			c.promoter.Settings["trusted-ca-file"] = filepath.Join(others, "ca.pem")
+		}, ""},
+		"the same with etcd 3.4": {func(_ *testing.T, c *check) {
+			tls(c)
+			c.promoter.Settings["trusted-ca-file"] = filepath.Join(others, "ca.pem")
+			c.Plan.Binary.Version, c.members[0].Version = "3.4.40", "3.4.1"
+		}, "wouldn't accept " + filepath.Join(files, "server.pem")},
+		"the clients' CA didn't sign the certificate that the other members accept": {func(_ *testing.T, c *check) {
+			tls(c)
+			c.promoter.Settings["trusted-ca-file"] = filepath.Join(files, "ca.pem")
+			c.promoter.TLS = map[string]string{"client-cert-file": filepath.Join(others, "client.pem")}
+			c.Plan.OthersRequireCertificates = new(true)
+		}, "refuse clients such as this proxy"},
 		"clients need one of these names": {func(_ *testing.T, c *check) {
 			tls(c)
 			c.promoter.Settings["trusted-ca-file"], c.promoter.Settings["client-cert-allowed-hostname"] = filepath.Join(files, "ca.pem"), "10.0.0.4"
