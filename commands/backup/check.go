@@ -52,7 +52,7 @@ const (
 )
 
 // Check verifies snapshot files, pipes, and our backups in directories, and prints the result in a format. With a maxAge,
-// it only verifies the newest unmarked one of each directory, and fails if that is older.
+// it only verifies the newest unmarked one of each cluster in each directory, and fails if that is older.
 func Check(ctx context.Context, c *console.Console, paths []string, maxAge time.Duration, format string) error {
 	files, err := listAll(c, paths, maxAge > 0)
 	if err != nil {
@@ -61,7 +61,7 @@ func Check(ctx context.Context, c *console.Console, paths []string, maxAge time.
 
 	chosen, tooOld := files, error(nil)
 	if maxAge > 0 {
-		chosen, tooOld = newestOfEachDirectory(files, maxAge)
+		chosen, tooOld = checkAge(files, maxAge, time.Now())
 	}
 	var failed []*Listed
 	for _, f := range chosen {
@@ -132,31 +132,6 @@ func newListed(path string, info fs.FileInfo) *Listed {
 	b, _ := parseName(info.Name(), info.ModTime())
 	b.written = info.ModTime()
 	return &Listed{Checked: Checked{path, storage.Snapshot{Revision: b.revision, Size: info.Size()}}, Time: b.time().UTC(), Verdict: skipped, backup: b}
-}
-
-// newestOfEachDirectory returns the backups that count for --max-age, and an error unless each directory has one that is
-// young enough. Directories may belong to different clusters.
-func newestOfEachDirectory(files []*Listed, maxAge time.Duration) (chosen []*Listed, err error) {
-	newest := map[string]*Listed{}
-	for _, f := range files {
-		if f.backup.mark == "" && !isAfterNow(f.Time, time.Now()) {
-			newest[filepath.Dir(f.File)] = f
-		}
-	}
-
-	const hint = "see why the last runs of `etcdops backup` have failed, or have marked their files"
-	for _, f := range files {
-		switch dir := filepath.Dir(f.File); newest[dir] {
-		case nil:
-			err = console.Fail(console.ExitFailed, fmt.Errorf("each backup in %s is marked, or has a time in the future", dir), "check the clock, and "+hint)
-		case f:
-			chosen = append(chosen, f)
-			if age := time.Since(f.Time); age > maxAge {
-				err = console.Fail(console.ExitFailed, fmt.Errorf("the newest unmarked backup is %s old, which is more than --max-age: %s", console.Duration(age), f.File), hint)
-			}
-		}
-	}
-	return chosen, err
 }
 
 // verify sets the verdict.
