@@ -9,6 +9,7 @@ import (
 
 	"etcdops/commands/console"
 	"etcdops/commands/lookup/ask"
+	"etcdops/discover"
 	"etcdops/discover/health"
 	"etcdops/discover/health/plan"
 	"etcdops/discover/member"
@@ -52,6 +53,9 @@ func (t *Target) gate(ctx context.Context, q ask.Question, answer *ask.Members) 
 		err = cmp.Or(t.checkIdentity(ctx, answer), checkStray(answer, verdict), err, t.checkSplit(ctx, answer, verdict), t.checkEmpty(ctx, answer, verdict))
 	} else if slices.ContainsFunc(answer.Foreign, claimsWithoutQuorum) { // the verdict reports the other stray members
 		err = cmp.Or(err, checkStray(answer, verdict))
+	}
+	if t.purpose == Check {
+		err = cmp.Or(err, t.checkAlone(answer, verdict))
 	}
 	if err != nil {
 		return nil, t.refusal(err, answer)
@@ -166,6 +170,30 @@ func strayFailure(name, url string, cluster member.ClusterID, clusterURL string)
 	return console.UsageError(
 		prose.F("for that cluster, add `%s`; for %s, add `%s`; to see which data counts, run `etcdops members`", endpointsFlag(clusterURL), name, endpointsFlag(url)),
 		"can't tell which is meant: cluster %s, or %s, which may be a stray member of it", cluster, name)
+}
+
+// checkAlone fails a check at a member that has begun a cluster of its own, while the command's other URLs are silent. Those
+// may lead to the members that have the data. A restored member and the first one at a new site look the same, and the others
+// must stay off after a restore, so the hint never says to start them.
+func (t *Target) checkAlone(answer *ask.Members, verdict *health.Verdict) error {
+	// A proxy's source and etcd's file usually keep the first members' URLs for good.
+	hasOwnURLs := t.agent == nil && (answer.File == nil || t.settings.HasFlag(discover.SourceFlags...))
+	isReported := verdict.Has(health.Stray) || verdict.Has(health.Split) // the verdict fails the check, and knows more
+	m := preferred(answer)
+	if len(answer.Silent) == 0 || !hasOwnURLs || isReported || !isNewFounder(m, answer.ClusterID) {
+		return nil
+	}
+	return console.UsageError(
+		prose.F("if %[1]s was restored or is new, keep the others off, and name only %[1]s: `%[2]s`; if it has lost its data, stop it first, and see `etcdops help lost-data`",
+			m.Name, endpointsFlag(m.AnsweredAt)),
+		"%s runs alone and looks like a new cluster, and %s doesn't answer", m.Name, answer.Silent[0])
+}
+
+// isNewFounder reports whether a member has founded its cluster alone, and has since had no further election, or no key.
+// That tells it from the last member of a cluster that was shrunk or recovered.
+func isNewFounder(m health.Row, cluster member.ClusterID) bool {
+	const firstElection = 2 // a new log begins in term 1
+	return member.FoundedBy(m.ID) == cluster && (m.RaftTerm == firstElection || m.Revision == member.EmptyRevision)
 }
 
 // checkSplit refuses to save or change one half as if it were the cluster. A backup may name its member, and nobody can

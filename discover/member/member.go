@@ -4,6 +4,8 @@
 package member
 
 import (
+	"crypto/sha1"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -226,6 +228,13 @@ type MemberID = ID[Member] //nolint:revive // ID alone could be the cluster's
 
 // ClusterID identifies a cluster.
 type ClusterID = ID[List]
+
+// FoundedBy returns the ID of a cluster that a member has founded alone. etcd derives that ID from those of the first
+// members (genID in server/etcdserver/api/membership/cluster.go).
+func FoundedBy(id MemberID) ClusterID {
+	sum := sha1.Sum(binary.BigEndian.AppendUint64(nil, uint64(id)))
+	return ClusterID(binary.BigEndian.Uint64(sum[:]))
+}
 
 func (id ID[Of]) String() string {
 	if id == 0 {
