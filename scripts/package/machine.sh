@@ -82,6 +82,7 @@ install_etcd() {
 install_tools() {
 	borrow "$(command -v curl)"
 	borrow "$(command -v jq)"
+	borrow "$(command -v openssl)"
 	borrow "$(scripts/tools promtool)"
 	install /dev/stdin "$box/share/editor" <<-'EDITOR'
 		#!/bin/sh
