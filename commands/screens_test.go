@@ -186,6 +186,7 @@ var clusters = []screenCluster{
 	{"database full, no history", newMembers(compactedAt(7340211, full(2e9)), full(2e9), full(2e9))},
 	{"database full, behind a load balancer", newMembers(balanced(full(2e9)), hidden, hidden)},
 	{"database full, behind a load balancer that hides who runs", newMembers(balanced(full(2e9)), unconnected, unconnected)},
+	{"a file at its quota, and auth hides the alarms", newMembers(filledBehindAuth(1<<31), filledBehindAuth(2e8), filledBehindAuth(2e8))},
 	{"a learner", newMembers(healthy, learner)},
 	{"a link that etcd counts as lost", newMembers(healthy, misses(3), healthy)},
 	{"one member cut off", newMembers(cannotReach(3), healthy, cutOff)},
@@ -395,6 +396,13 @@ func full(inUse int64) func(*health.Row) {
 		m.Status, m.Problem, m.Reason = member.Unhealthy, health.Full, "alarm NOSPACE: the database has reached its space quota"
 		m.Alarms, m.DBSize, m.DBInUse, m.DBQuota, m.Revision = []remote.Alarm{{Kind: remote.AlarmNoSpace, Member: 0x8e9e05c52164694e}}, 1<<31, inUse, 1<<31, 7340211
 		m.ClientURLs[0] = strings.Replace(m.ClientURLs[0], "http", "https", 1)
+	}
+}
+
+func filledBehindAuth(size int64) func(*health.Row) {
+	return func(m *health.Row) {
+		needsUser(m)
+		m.Version, m.DBSize, m.DBInUse, m.DBQuota = "3.5.21", size, 2e8, 1<<31
 	}
 }
 

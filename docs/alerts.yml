@@ -90,13 +90,18 @@ groups:
             etcdops help no-quorum.
 
       # After its restart, a promoted member only has etcd's metrics, which show the calls that an alarm has refused.
+      # An oversized request has the same code as NOSPACE, so that code only counts if the file was just full, or if no
+      # put succeeds. The latter lasts after a defragmentation, and with a higher quota, until the alarm is disarmed.
       - alert: EtcdopsWritesFail
         expr: >-
           etcdops_proxy_writes_fail == 1
           or sum by (job, instance) (rate(grpc_server_handled_total{job="etcdops", grpc_code="DataLoss"}[2m])) > 0
           or (
             sum by (job, instance) (rate(grpc_server_handled_total{job="etcdops", grpc_code="ResourceExhausted"}[2m])) > 0
-            and on (job, instance) etcd_mvcc_db_total_size_in_bytes / etcd_server_quota_backend_bytes > 0.8
+            and on (job, instance) (
+              max_over_time(etcd_mvcc_db_total_size_in_bytes[2m]) / etcd_server_quota_backend_bytes > 0.8
+              or rate(etcd_mvcc_put_total[2m]) == 0
+            )
           )
         for: 1m
         labels:

@@ -696,3 +696,115 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 14m
         exp_samples: []
+
+  # NOSPACE lasts from minute 5 to minute 20. The alert fires all that time on a proxy, and on promoted members whose file
+  # stays full, is defragmented at minute 10, or gets a higher quota with a restart, which resets the counters.
+  - interval: 1m
+    input_series:
+      - series: etcdops_proxy_writes_fail{job="etcdops", instance="proxy"}
+        values: 0x4 1x14 0x10
+      - series: grpc_server_handled_total{job="etcdops", instance="full", grpc_method="Put", grpc_code="ResourceExhausted"}
+        values: 0x4 10+10x14 150x10
+      - series: etcd_mvcc_put_total{job="etcdops", instance="full"}
+        values: 0+10x4 40x14 50+10x10
+      - series: etcd_mvcc_db_total_size_in_bytes{job="etcdops", instance="full"}
+        values: 900x4 1000x14 300x10
+      - series: etcd_server_quota_backend_bytes{job="etcdops", instance="full"}
+        values: 1000x30
+      - series: grpc_server_handled_total{job="etcdops", instance="defragmented", grpc_method="Put", grpc_code="ResourceExhausted"}
+        values: 0x4 10+10x14 150x10
+      - series: etcd_mvcc_put_total{job="etcdops", instance="defragmented"}
+        values: 0+10x4 40x14 50+10x10
+      - series: etcd_mvcc_db_total_size_in_bytes{job="etcdops", instance="defragmented"}
+        values: 900x4 1000x4 300x20
+      - series: etcd_server_quota_backend_bytes{job="etcdops", instance="defragmented"}
+        values: 1000x30
+      - series: grpc_server_handled_total{job="etcdops", instance="raised", grpc_method="Put", grpc_code="ResourceExhausted"}
+        values: 0x4 10+10x4 10+10x9 100x10
+      - series: etcd_mvcc_put_total{job="etcdops", instance="raised"}
+        values: 0+10x4 40x4 0x9 10+10x10
+      - series: etcd_mvcc_db_total_size_in_bytes{job="etcdops", instance="raised"}
+        values: 900x4 1000x25
+      - series: etcd_server_quota_backend_bytes{job="etcdops", instance="raised"}
+        values: 1000x9 4000x20
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 4m
+        exp_samples: []
+      - expr: count_over_time(ALERTS{alertstate="firing"}[13m30s])
+        eval_time: 19m
+        exp_samples:
+          - labels: '{alertname="EtcdopsWritesFail", alertstate="firing", severity="critical", job="etcdops", instance="proxy"}'
+            value: 14
+          - labels: '{alertname="EtcdopsWritesFail", alertstate="firing", severity="critical", job="etcdops", instance="full"}'
+            value: 14
+          - labels: '{alertname="EtcdopsWritesFail", alertstate="firing", severity="critical", job="etcdops", instance="defragmented"}'
+            value: 14
+          - labels: '{alertname="EtcdopsWritesFail", alertstate="firing", severity="critical", job="etcdops", instance="raised"}'
+            value: 14
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 22m
+        exp_samples: []
+
+  # The file is defragmented less than two minutes after the last put, at 6:15. That doesn't interrupt the alert.
+  - interval: 15s
+    input_series:
+      - series: grpc_server_handled_total{job="etcdops", instance="a", grpc_method="Put", grpc_code="ResourceExhausted"}
+        values: 0x19 10+10x20
+      - series: etcd_mvcc_put_total{job="etcdops", instance="a"}
+        values: 0+10x20 200x19
+      - series: etcd_mvcc_db_total_size_in_bytes{job="etcdops", instance="a"}
+        values: 900x19 1000x4 300x15
+      - series: etcd_server_quota_backend_bytes{job="etcdops", instance="a"}
+        values: 1000x40
+    promql_expr_test:
+      - expr: count_over_time(ALERTS{alertstate="firing"}[4m30s])
+        eval_time: 10m
+        exp_samples:
+          - labels: '{alertname="EtcdopsWritesFail", alertstate="firing", severity="critical", job="etcdops", instance="a"}'
+            value: 5
+
+  # While other puts succeed, refused writes only fire the alert beside a nearly full file. An idle member with such a
+  # file fires none. The alarm CORRUPT has a code of its own.
+  - interval: 1m
+    input_series:
+      - series: grpc_server_handled_total{job="etcdops", instance="oversized", grpc_method="Put", grpc_code="ResourceExhausted"}
+        values: 0+10x30
+      - series: etcd_mvcc_put_total{job="etcdops", instance="oversized"}
+        values: 0+10x30
+      - series: etcd_mvcc_db_total_size_in_bytes{job="etcdops", instance="oversized"}
+        values: 300x30
+      - series: etcd_server_quota_backend_bytes{job="etcdops", instance="oversized"}
+        values: 1000x30
+      - series: grpc_server_handled_total{job="etcdops", instance="nearly-full", grpc_method="Put", grpc_code="ResourceExhausted"}
+        values: 0+10x30
+      - series: etcd_mvcc_put_total{job="etcdops", instance="nearly-full"}
+        values: 0+10x30
+      - series: etcd_mvcc_db_total_size_in_bytes{job="etcdops", instance="nearly-full"}
+        values: 850x30
+      - series: etcd_server_quota_backend_bytes{job="etcdops", instance="nearly-full"}
+        values: 1000x30
+      - series: grpc_server_handled_total{job="etcdops", instance="idle", grpc_method="Put", grpc_code="ResourceExhausted"}
+        values: 0x30
+      - series: etcd_mvcc_put_total{job="etcdops", instance="idle"}
+        values: 40x30
+      - series: etcd_mvcc_db_total_size_in_bytes{job="etcdops", instance="idle"}
+        values: 850x30
+      - series: etcd_server_quota_backend_bytes{job="etcdops", instance="idle"}
+        values: 1000x30
+      - series: grpc_server_handled_total{job="etcdops", instance="corrupt", grpc_method="Put", grpc_code="DataLoss"}
+        values: 0+10x30
+      - series: etcd_mvcc_put_total{job="etcdops", instance="corrupt"}
+        values: 40x30
+      - series: etcd_mvcc_db_total_size_in_bytes{job="etcdops", instance="corrupt"}
+        values: 300x30
+      - series: etcd_server_quota_backend_bytes{job="etcdops", instance="corrupt"}
+        values: 1000x30
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 10m
+        exp_samples:
+          - labels: ALERTS{alertname="EtcdopsWritesFail", alertstate="firing", severity="critical", job="etcdops", instance="nearly-full"}
+            value: 1
+          - labels: ALERTS{alertname="EtcdopsWritesFail", alertstate="firing", severity="critical", job="etcdops", instance="corrupt"}
+            value: 1

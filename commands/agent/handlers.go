@@ -150,7 +150,7 @@ func (h *handlers) evidence(ctx context.Context, r control.MembersRequest) (cont
 		if s := h.server.Load(); s != nil {
 			seen = s.Evidence()
 		}
-		h.addWrites(&report.Evidence, began, seen)
+		h.addWrites(inspector, &report.Evidence, began, seen)
 	}
 	return report, nil
 }

@@ -36,7 +36,7 @@ type timedProbe struct {
 }
 
 // addWrites adds what only the agent knows about writes to the evidence. seen is empty if no proxy is running.
-func (h *handlers) addWrites(e *health.Evidence, began time.Time, seen member.ClusterHistory) {
+func (h *handlers) addWrites(inspector *collect.Inspector, e *health.Evidence, began time.Time, seen member.ClusterHistory) {
 	if at := collect.HiddenAlarms(e.Members); at != nil {
 		var maxAge time.Duration // an operator who is about to act needs a new answer
 		if e.Depth <= health.DepthStatus {
@@ -45,12 +45,12 @@ func (h *handlers) addWrites(e *health.Evidence, began time.Time, seen member.Cl
 		if reading, isCurrent := h.alarm(at, "", maxAge); isCurrent {
 			e.Alarm = &reading
 		}
+		h.collector.AddSizes(h.ctx, inspector, e, maxAge) // not the caller's context: others get this answer too
 	}
 	h.timeline.Mark(e, began, seen)
 	h.addProbe(e, seen.Writes)
 
-	verdict := health.Judge(*e)
-	h.writes.fail.Store(verdict.HasAlarm() || verdict.Has(health.WritesFail))
+	h.writes.fail.Store(health.Judge(*e).RefusesWrites())
 }
 
 // addProbe adds a write probe if the proxy's last writes have timed out. The timeouts alone prove nothing, because a

@@ -113,7 +113,7 @@ func (a *adviser) describe(s plan.Step) console.Step {
 		w = a.noQuorum(s)
 	case health.WritesFail:
 		w = say(prose.F("If the members were started with a database but no log, such as a copied snapshot, restore that snapshot: see `etcdops help restore`. Otherwise, check the disk of %s, and read etcd's log there:", machines(s.Members)), a.platform.Log)
-	case health.Full, health.NearlyFull:
+	case health.Full, health.AtQuota, health.NearlyFull:
 		w = a.full(s)
 	case health.Corrupt, health.DataDiffers:
 		w = a.wrongData(s)

@@ -17,6 +17,8 @@ func (a *adviser) full(s plan.Step) words {
 	switch {
 	case s.Cause == health.NearlyFull:
 		return a.nearlyFull(s)
+	case s.Cause == health.AtQuota:
+		return say("To see the alarms and the command that makes room, log in:", a.members("--user", "root"))
 	case s.Action == health.Ask:
 		return say("To see the sizes and the command that makes room, log in:", a.members("--user", "root"))
 	case s.Action == health.Remove:

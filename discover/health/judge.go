@@ -15,6 +15,9 @@ const (
 	maxBehind = 5000
 	// refusalCounts is how long a client's refused write proves that the database is full, or its timeout leaves a doubt.
 	refusalCounts = time.Minute
+	// atQuota is the per cent of its quota at which a file may have raised the alarm NOSPACE. It is below 100, because
+	// etcd refuses the write that would exceed the quota.
+	atQuota = 99
 )
 
 // Judge returns the verdict about a cluster. It does no I/O, and doesn't read the clock.
@@ -37,7 +40,7 @@ func Judge(e Evidence) *Verdict {
 	v.Unchecked = v.unchecked(v.Members.Answering(), v.Members.Voters().Serving())
 
 	switch {
-	case !v.HasQuorum() || v.HasAlarm() || v.Has(WritesFail) || v.Has(NotChosen):
+	case !v.HasQuorum() || v.RefusesWrites() || v.Has(NotChosen):
 		v.State = Failing
 	case e.Limit != NoLimit || slices.ContainsFunc(v.Problems, func(p Problem) bool { return !p.Warning }):
 		v.State = Degraded
@@ -229,6 +232,13 @@ func (v *Verdict) findAlarms() {
 	wasRefused := areHidden && e.RefusedAsFull != nil && e.At.Sub(*e.RefusedAsFull) < refusalCounts
 	if named, isActive := v.Members.alarm(remote.AlarmNoSpace); isActive || wasRefused || hidden == remote.AlarmNoSpace {
 		v.add(Full, named...)
+		return
+	}
+
+	// If nothing shows the alarms, as with etcd 3.5's --enable-v2, the sizes in the metrics are the only sign of NOSPACE.
+	areUnknown := areHidden && e.Alarm == nil
+	if full := v.Members.filledTo(atQuota); areUnknown && len(full) > 0 {
+		v.add(AtQuota, full...)
 	}
 }
 

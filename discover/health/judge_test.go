@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -123,6 +124,15 @@ func change(t *testing.T, e *Evidence, m *Row, what string, others []string) {
 		m.NeedsUser = true
 	case "nearly-full":
 		m.DBSize, m.DBQuota = 19, 20
+	case "filled":
+		percent, _ := strconv.ParseInt(others[0], 10, 64)
+		m.DBSize, m.DBQuota = percent, 100
+	case "no-size":
+		m.DBSize = DBSizeUnknown
+	case "no-alarm-at-health":
+		e.Alarm = &AlarmReading{At: now}
+	case "refused-write":
+		e.RefusedAsFull = &now
 	default:
 		t.Fatalf("unknown change %q", what)
 	}
@@ -186,6 +196,33 @@ func TestJudge(t *testing.T) {
 		if v := Judge(evidenceOf(t, description)); fmt.Sprintf("%s: %s", v.State, v) != want {
 			t.Errorf("%s:\ngot  %s: %s\nwant %s", description, v.State, v, want)
 		}
+	}
+}
+
+// The size of a file only counts as a failure if nothing shows the alarms, and the verdict then claims no alarm.
+func TestSizeStandsInForUnknownAlarms(t *testing.T) {
+	const unknown = " Alarms are unknown, because auth is enabled."
+	for description, want := range map[string]string{
+		"1; m1 auth; m1 filled 98":                 "good: 1 member, healthy." + unknown + " The database of m1 is 98% full; writes stop at 100%.",
+		"1; m1 auth; m1 filled 99":                 "failing: Writes probably fail: the database of m1 is 99% full." + unknown,
+		"3; all auth; all filled 9; m3 filled 102": "failing: Writes probably fail: the database of m3 is 102% full." + unknown,
+		"2; all auth; m1 filled 99; m2 filled 101": "failing: Writes probably fail: the databases of m1 and m2 are up to 101% full." + unknown,
+		"1; m1 auth; m1 filled 102; m1 no-size":    "good: 1 member, healthy." + unknown,
+
+		// The alarms are known.
+		"1; m1 filled 99": "good: 1 member, healthy. The database of m1 is 99% full; writes stop at 100%.",
+		"1; m1 auth; m1 filled 99; m1 no-alarm-at-health": "good: 1 member, healthy. The database of m1 is 99% full; writes stop at 100%.",
+		"1; m1 auth; m1 filled 99; m1 refused-write":      "failing: Writes fail: the database is full (alarm NOSPACE). Reads work.",
+	} {
+		if v := Judge(evidenceOf(t, description)); fmt.Sprintf("%s: %s", v.State, v) != want {
+			t.Errorf("%s:\ngot  %s: %s\nwant %s", description, v.State, v, want)
+		}
+	}
+
+	// Like an alarm, a full file is no reason to keep a member running.
+	v := Judge(evidenceOf(t, "3; all auth; all filled 102"))
+	if stop := v.MayStop(v.Members[1]); !stop.MayStop || v.HasAlarm() {
+		t.Errorf("got %+v with the problems %+v", stop, v.Problems)
 	}
 }
 

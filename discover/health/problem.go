@@ -42,6 +42,7 @@ const (
 	NotChosen    Code = "not_chosen"       // the proxy refuses requests because of Verdict.OtherCluster: see member.List.StrayOf
 	NoQuorum     Code = "no_quorum"        // too few voters answer
 	WritesFail   Code = "writes_fail"      // it leads and serves reads, but has failed the WriteProbe
+	AtQuota      Code = "at_quota"         // its file has all but reached the quota, and the alarms can't be read
 	Unstarted    Code = "unstarted"        // it is in the member list, but has never joined
 	Unusable     Code = "unusable"         // it doesn't serve for another reason, which is Row.Reason
 	Snapshot     Code = "gets_snapshot"    // it doesn't serve, because it is receiving a copy of the database

@@ -13,7 +13,7 @@ type State string
 const (
 	Good     State = "good"     // there are at most warnings
 	Degraded State = "degraded" // writes work, but there are problems, or most members couldn't be asked
-	Failing  State = "failing"  // writes fail
+	Failing  State = "failing"  // writes fail, or probably do
 )
 
 // Verdict is what follows from the evidence. Learners don't count in its numbers.
@@ -54,6 +54,9 @@ func (v *Verdict) Refused() Rows { return v.Members.Where(v.isRefused) }
 
 // HasAlarm reports whether the cluster has an alarm.
 func (v *Verdict) HasAlarm() bool { return v.Has(Full) || v.Has(Corrupt) }
+
+// RefusesWrites reports whether writes fail, or probably do, for a reason that a quorum doesn't end.
+func (v *Verdict) RefusesWrites() bool { return v.HasAlarm() || v.Has(AtQuota) || v.Has(WritesFail) }
 
 // Has reports whether there is a problem with this code.
 func (v *Verdict) Has(code Code) bool { return len(v.Only(code)) > 0 }

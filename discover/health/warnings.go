@@ -19,10 +19,7 @@ const (
 func (v *Verdict) findWarnings() {
 	all := v.Members
 	v.warn(CallsFail, all.Where(func(m *Row) bool { return len(m.Failing) > 0 }))
-
-	full := all.Where(func(m *Row) bool { return m.percentFull() >= nearlyFull })
-	slices.SortStableFunc(full, func(a, b Row) int { return cmp.Compare(b.percentFull(), a.percentFull()) })
-	v.warn(NearlyFull, full)
+	v.warn(NearlyFull, all.filledTo(nearlyFull))
 
 	wrong := all.Where(func(m *Row) bool { return m.ClockOffset != 0 })
 	agree := wrong.Where(func(m *Row) bool {
@@ -115,6 +112,13 @@ func (v *Verdict) expiring(members Rows, of func(*Row) *Certificate) Rows {
 // endsBefore reports whether the certificate is refused at that time because of its age. c may be nil.
 func (c *Certificate) endsBefore(t time.Time) bool {
 	return c != nil && !c.AutoTLS && c.NotAfter.Before(t)
+}
+
+// filledTo returns the members whose files have at least this per cent of their quotas, the fullest first.
+func (rs Rows) filledTo(percent int64) Rows {
+	full := rs.Where(func(m *Row) bool { return m.percentFull() >= percent })
+	slices.SortStableFunc(full, func(a, b Row) int { return cmp.Compare(b.percentFull(), a.percentFull()) })
+	return full
 }
 
 // percentFull returns the size of the database in per cent of the quota, or 0 if that is unknown.

@@ -257,6 +257,9 @@ func (v *Verdict) HalfNames() string {
 	return strings.Join(halves[:last], ", ") + ", and " + halves[last]
 }
 
+// alarmsUnknown is the sentence for the gap NoUser.
+const alarmsUnknown = "Alarms are unknown, because auth is enabled."
+
 func (v *Verdict) describeAlarm() string {
 	switch odd, named := v.With(DataDiffers), v.With(Corrupt); {
 	case v.Has(Corrupt) && len(odd) > 0:
@@ -267,6 +270,8 @@ func (v *Verdict) describeAlarm() string {
 		return "Writes fail: members have different data (alarm CORRUPT). Reads may be wrong."
 	case v.Has(WritesFail):
 		return "Writes fail: reads work, but a request that goes through the log has failed at the leader (" + v.evidence.Probe.Failure + ")."
+	case v.Has(AtQuota):
+		return "Writes probably fail: the " + describeSizes(v.With(AtQuota)) + ". " + alarmsUnknown
 	case !v.Has(Full):
 		return ""
 	}
@@ -282,12 +287,12 @@ func (v *Verdict) describeAlarm() string {
 
 func (v *Verdict) describeWarnings() (text string) {
 	if v.hasGap(NoUser) {
-		text = "Alarms are unknown, because auth is enabled."
+		text = alarmsUnknown
 	}
 	for _, p := range v.Problems {
 		switch p.Code {
 		case NearlyFull:
-			text = join(text, describeNearlyFull(p.Members))
+			text = join(text, "The "+describeSizes(p.Members)+"; writes stop at 100%.")
 		case OurClock:
 			text = join(text, "This machine's clock is wrong.")
 		case WrongClock:
@@ -304,13 +309,13 @@ func (v *Verdict) describeWarnings() (text string) {
 	return text
 }
 
-// describeNearlyFull names these members, of which the first is the fullest.
-func describeNearlyFull(members Rows) string {
+// describeSizes returns words such as "database of m1 is 95% full". The first member must be the fullest.
+func describeSizes(members Rows) string {
 	subject := "database of " + members[0].Name + " is"
 	if len(members) > 1 {
 		subject = "databases of " + members.sorted().Names("and") + " are up to"
 	}
-	return fmt.Sprintf("The %s %d%% full; writes stop at 100%%.", subject, members[0].percentFull())
+	return fmt.Sprintf("%s %d%% full", subject, members[0].percentFull())
 }
 
 func (v *Verdict) describeEnd(kind, name string, c *Certificate) string {

@@ -274,6 +274,7 @@ func collectMembers(ctx context.Context, r *discover.Resolution, inspector *coll
 	}
 	if at := collect.HiddenAlarms(answer.Members); at != nil && q.Depth != health.DepthNear {
 		answer.Alarm, _ = inspector.ReadAlarm(ctx, *at, "") // without it, the verdict says that the alarms are unknown
+		new(collect.Collector).AddSizes(ctx, inspector, &answer.Evidence, 0)
 	}
 	answer.NotNear = r.List().NotNear
 	inspector.AddForeign(ctx, &answer.Evidence, r.ClusterID, r.Foreign)

@@ -8,11 +8,13 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"etcdops/discover/health"
+	"etcdops/discover/member"
 	"etcdops/discover/remote"
 )
 
@@ -94,4 +96,32 @@ func (i *Inspector) ReadAlarm(ctx context.Context, at AlarmSource, exclude strin
 		reading.Kind = kind
 	}
 	return reading, nil
+}
+
+// sizeReadings has the metrics that AddSizes has read last.
+type sizeReadings struct {
+	mu       sync.Mutex
+	at       time.Time
+	readings map[member.MemberID][]reading
+}
+
+// AddSizes adds the sizes and the quotas from the members' metrics if ReadAlarm has failed, because the judge then goes
+// by those. Only DepthStatus lacks them. Many machines may poll at that depth, so a reading is reused for maxAge.
+func (c *Collector) AddSizes(ctx context.Context, i *Inspector, e *health.Evidence, maxAge time.Duration) {
+	if e.Alarm != nil || e.Depth != health.DepthStatus || e.Limit != health.NoLimit {
+		return
+	}
+	last := &c.sizes
+	last.mu.Lock()
+	defer last.mu.Unlock()
+
+	l := &linkReader{rows: e.Members, readings: last.readings}
+	if time.Since(last.at) >= maxAge {
+		l.readings = map[member.MemberID][]reading{}
+		l.read(ctx, i, true)
+		last.at, last.readings = time.Now(), l.readings
+	}
+	for n := range e.Members {
+		l.setSizes(&e.Members[n])
+	}
 }

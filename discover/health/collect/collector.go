@@ -5,7 +5,7 @@
 //
 // inspector.go asks a member at its client URLs, peer_port.go at its peer port, and differ.go asks again if the answers
 // contradict each other. links.go, heartbeats.go and leader_links.go find the links between the members in their
-// metrics. alarms.go reads the alarms that auth hides.
+// metrics. alarms.go reads the alarms that auth hides, or else the sizes of the files.
 package collect
 
 import (
@@ -27,6 +27,7 @@ const linksMaxAge = 5 * time.Second
 // little. The zero value is ready for concurrent use.
 type Collector struct {
 	leaderLinks leaderLinks
+	sizes       sizeReadings
 
 	mu     sync.Mutex
 	readAt time.Time // when the reading in last began

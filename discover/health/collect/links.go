@@ -228,12 +228,7 @@ func (l *linkReader) finish(ctx context.Context, i *Inspector) (leader *health.R
 
 	for n := range l.rows {
 		row := &l.rows[n]
-		if row.DBQuota == 0 { // the status only has it since etcd 3.6.6
-			row.DBQuota = l.latest(knownID(row)).Quota()
-		}
-		if size, inUse := l.latest(knownID(row)).DBSize(); row.NeedsUser && size > 0 {
-			row.DBSize, row.DBInUse = size, inUse
-		}
+		l.setSizes(row)
 		row.CompactRevision = l.latest(row.ID).CompactRevision()
 		row.NotVoting = row.Role == health.RoleVoter && l.latest(row.ID).IsLearner() && !leads(row)
 
@@ -260,6 +255,17 @@ func (l *linkReader) finish(ctx context.Context, i *Inspector) (leader *health.R
 		l.findRunning(ctx, i, leader)
 	}
 	return leader
+}
+
+// setSizes sets the quota and the size of a member's file, if its status hasn't shown them.
+func (l *linkReader) setSizes(row *health.Row) {
+	last := l.latest(knownID(row))
+	if row.DBQuota == 0 { // the status only has it since etcd 3.6.6
+		row.DBQuota = last.Quota()
+	}
+	if size, inUse := last.DBSize(); row.NeedsUser && size > 0 {
+		row.DBSize, row.DBInUse = size, inUse
+	}
 }
 
 // findRunning sets Heard and GetsSnapshot for the members that don't serve. A link and a transfer both stay open if the

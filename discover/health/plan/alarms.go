@@ -9,6 +9,7 @@ import (
 // alarms adds the steps for wrong data, or else for a full database.
 func (p *planner) alarms() {
 	p.wrongData()
+	p.solve(health.AtQuota, health.Ask) // the remedy depends on the alarm, and needs a login anyway
 	if p.needsRoom() && len(MayCrash(p.Verdict)) == 0 {
 		p.full()
 	}

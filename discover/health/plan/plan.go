@@ -64,7 +64,7 @@ func For(v *health.Verdict) []Step {
 			{Action: health.StopMember, Cause: health.OnlyRemoved, Members: v.With(health.OnlyRemoved)},
 			{Action: health.Start, Cause: health.OnlyRemoved, Members: health.RowsOf(e.OnlyRemoved.Survivors), IfLost: accept},
 		}
-	case v.Has(health.Split) && e.ViaProxy && !v.Writes() && !v.HasAlarm():
+	case v.Has(health.Split) && e.ViaProxy && !v.Writes() && !v.HasAlarm() && !v.Has(health.AtQuota):
 		return []Step{{Action: health.AcceptCluster, Cause: health.Split}}
 	case v.Has(health.Split): // any other step could join the halves
 		return []Step{{Action: health.ChooseHalf, Cause: health.Split}}
