@@ -30,7 +30,8 @@ func newProxyAcceptClusterCommand(env *Env) *cli.Command {
 		Description: `A proxy follows one cluster, identified by its ID. A restore with a new --initial-cluster-token
 changes the ID. Requests then fail with status 503, and the error contains the new ID.
 This command makes the proxy follow the new cluster without a restart. At least one member
-must be reachable. With the same ID, it forgets a split, removed members and earlier revisions.
+must be reachable. With the same ID, it forgets a split, removed members and earlier revisions,
+as needed after a cluster was re-created from its first member, or reverted to VM snapshots.
 Clients lose the writes that the new cluster lacks, so don't accept the ID of a member that was
 started without its data, or was restored alone: see etcdops help lost-data.
 

@@ -159,6 +159,7 @@ const (
 	hiddenList  = "auth hides the member list"
 	hiddenDown  = "auth hides the member list, and the only endpoint is down"
 	hiddenLost  = "auth hides the member list, and there is no quorum"
+	hiddenFork  = "auth hides the member list, and the member behind a load balancer has gone back"
 	onlyRemoved = "only removed members answer"
 	pinnedStray = "the proxy follows a stray member"
 	notChosen   = "the proxy waits for the choice of a cluster"
@@ -222,6 +223,7 @@ var clusters = []screenCluster{
 	{"a stopped container, behind forwarded ports", newMembers(forwarded(cannotReach(3)), forwarded(cannotReach(3)), unresolved)},
 	{withoutLog, newMembers(ledBy(1), ledBy(1), ledBy(1))},
 	{wiped, newMembers(fork, down, down)},
+	{hiddenFork, newMembers(on("10.0.0.9:2379", "http://10.0.0.9:2379", func(m *health.Row) { fork(m); m.ID = 0 }))},
 	{"the others serve beside a wiped member", newMembers(healthy, healthy, fork)},
 	{"a wiped member has been stopped", newMembers(func(m *health.Row) { down(m); m.WasFork = true }, healthy, healthy)},
 	{wentBack, newMembers(healthy, healthy, healthy)},
@@ -503,7 +505,7 @@ func (in screenCluster) cluster(depth health.Depth) *ask.Members {
 		answer.Earlier = []member.Member{{ID: firstID}, {ID: firstID + 1}, {ID: 4, Name: "m4", ClientURLs: []string{"http://10.0.0.4:2379"}}}
 	case restored:
 		answer.WrongCluster, answer.RefreshError = errRestored, prose.F("%s; %s", errRestored, errRestored.Hint(""))
-	case wiped:
+	case wiped, hiddenFork:
 		answer.WrongCluster, answer.RefreshError = errFork, prose.F("%s; %s", errFork, errFork.Hint(""))
 	case recovering:
 		answer.Recovering = "m3"
@@ -525,7 +527,7 @@ func (in screenCluster) status() *ask.Status {
 	if why := r.Cluster.RefreshError; in.name == restored {
 		r.Status.NotReady = []prose.Text{"wrong cluster: " + why, "stale list: the member list is 12m0s old, and the last refresh failed: " + why}
 	}
-	if in.name == wiped {
+	if in.name == wiped || in.name == hiddenFork {
 		r.Status.NotReady = []prose.Text{"wrong cluster: " + r.Cluster.RefreshError}
 	}
 	if in.name == wentBack {

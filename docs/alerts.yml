@@ -39,9 +39,10 @@ groups:
           description: >-
             Another cluster or a member without its data answers at the members' addresses, or the
             proxy has found a stray member, so it refuses requests. To see which, run: etcdops proxy
-            status. If you have restored the cluster from a snapshot, run this command on the
-            proxy's machine: etcdops proxy accept-cluster ID. If not, first find out what is
-            listening at these addresses. See docs/restore.md.
+            status. If you have restored or recovered the cluster, re-created it from its first
+            member, or reverted it to VM snapshots, run this command on the proxy's machine: etcdops
+            proxy accept-cluster ID. If not, first find out what is listening at these addresses.
+            See docs/restore.md.
 
       - alert: EtcdopsNoUsableEndpoint
         expr: >-

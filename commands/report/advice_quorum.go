@@ -111,13 +111,26 @@ func (a *adviser) replaced(s plan.Step) words {
 func (a *adviser) fork(s plan.Step, name string) words {
 	switch s.Action {
 	case health.AcceptCluster:
-		return say(prose.F("Only if somebody has restored or recovered %s to replace the cluster, and you can lose the writes that it lacks, run this for each proxy:", name),
+		return say(prose.F("Only if %s, and you can lose the newer writes, run this for each proxy instead:", member.ForkOnPurpose),
 			a.forProxy("accept-cluster", a.verdict.OtherCluster.String()))
 	case health.Start:
-		return say(prose.F("Start etcd on %s%s", cmp.Or(machines(s.Members), "the other members"), a.howToStart()))
-	default:
-		return say(prose.F("Stop etcd on %s, or the cluster may take it back with any keys that were written there. Unless its data is only unmounted or moved, see `etcdops help lost-data`", name))
+		return say(prose.F("Then start etcd on %s%s", cmp.Or(machines(s.Members), "the other members"), a.howToStart()))
+	default: // the member must stop
 	}
+
+	// If auth hides the member list, the name is one of the proxy's endpoints, which may be a load balancer.
+	what := "etcd on " + name
+	if len(s.Members) > 0 && s.Members[0].ID == 0 {
+		what = "the member that answers at " + name + " (not a load balancer in front of it)"
+	}
+
+	// Unless the others serve, the cluster may have gone back on purpose.
+	stop := "Stop"
+	if s.Cause == health.OtherCluster {
+		stop = "If the data was lost by accident, stop"
+	}
+	return say(prose.F("%s %s, or the cluster may take it back with any keys that were written there. "+
+		"Unless its data is only unmounted or moved, see `etcdops help lost-data`", stop, what))
 }
 
 // stray is for a command that has asked a stray member's own cluster. Only the operator knows whose data counts.

@@ -197,6 +197,9 @@ const LostData = "has lost data, and runs without the members that may still hav
 // WhyFork is why a fork isn't used.
 const WhyFork = "it " + LostData
 
+// ForkOnPurpose names the usual causes of a fork after which the proxy should serve it.
+const ForkOnPurpose = "the cluster was restored or recovered from one member, re-created from its first member, or reverted to VM snapshots"
+
 func (e *WrongClusterError) Error() string {
 	if e.Fork != "" {
 		return e.Fork + " " + LostData
@@ -211,8 +214,8 @@ func (e *WrongClusterError) Error() string {
 // Hint says what to do. flags select the proxy, and are "" or begin with a space.
 func (e *WrongClusterError) Hint(flags string) prose.Text {
 	if e.Fork != "" {
-		return prose.F("stop it, and start the other members: see `etcdops help lost-data`; "+
-			"only if it was restored or recovered to replace them, run this on the proxy's machine: `etcdops proxy accept-cluster %s%s`", e.Seen, flags)
+		return prose.F("if that was an accident, stop that member, and start the others: see `etcdops help lost-data`; "+
+			"only if %s, run this on the proxy's machine: `etcdops proxy accept-cluster %s%s`", ForkOnPurpose, e.Seen, flags)
 	}
 	return prose.F("if that member has lost its data, see `etcdops help lost-data`; "+
 		"only if you can lose the writes that it lacks, as after a restore, run this on the proxy's machine: `etcdops proxy accept-cluster %s%s`", e.Seen, flags)

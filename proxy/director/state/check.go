@@ -356,7 +356,11 @@ func (m *Machine) logHealth(e *endpoint, reasonBefore error) {
 		m.warn("loop detected, endpoint not used", "member", e.member.Name, "url", e.url, "hint", e.advertiser().AdvertiseHint(e.url))
 	default:
 		e.loggedDown = true
-		m.warn("endpoint down", "endpoint", e.String(), "error", e.reason)
+		fields := []any{"endpoint", e.String(), "error", e.reason}
+		if wrong, ok := errors.AsType[*member.WrongClusterError](e.reason); ok && wrong.Fork != "" {
+			fields = append(fields, "hint", wrong.Hint(""))
+		}
+		m.warn("endpoint down", fields...)
 	}
 
 	if outage := m.outage(); outage != nil && !m.loggedOutage {
