@@ -108,7 +108,7 @@ type sizeReadings struct {
 // AddSizes adds the sizes and the quotas from the members' metrics if ReadAlarm has failed, because the judge then goes
 // by those. Only DepthStatus lacks them. Many machines may poll at that depth, so a reading is reused for maxAge.
 func (c *Collector) AddSizes(ctx context.Context, i *Inspector, e *health.Evidence, maxAge time.Duration) {
-	if e.Alarm != nil || e.Depth != health.DepthStatus || e.Limit != health.NoLimit {
+	if e.Alarm != nil || e.Depth != health.DepthStatus {
 		return
 	}
 	last := &c.sizes
