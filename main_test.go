@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	boltcommand "go.etcd.io/bbolt/cmd/bbolt/command"
 	"go.etcd.io/etcd/server/v3/etcdmain"
 	"go.etcd.io/etcd/server/v3/storage/wal"
 
@@ -42,6 +43,7 @@ func TestMain(m *testing.M) {
 		"etcd":    etcd,
 		"etcdctl": etcdctl,
 		"etcdutl": tool,
+		"bbolt":   bbolt,
 
 		"certs":    certs.Main,
 		"http":     clients.HTTP,
@@ -154,3 +156,6 @@ func tool([]string) error {
 	os.Exit(commands.Main(os.Args, os.Stdin, os.Stdout, os.Stderr))
 	return nil
 }
+
+// bbolt runs bbolt's own tool, in the version that go.mod names.
+func bbolt([]string) error { return boltcommand.NewRootCommand().Execute() }

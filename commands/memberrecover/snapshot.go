@@ -33,6 +33,9 @@ func (cmd *command) openSnapshot(ctx context.Context) (*os.File, error) {
 	}
 	if errors.As(err, new(storage.DamagedError)) {
 		refusal := &recovery.RefusedError{Code: recovery.Damaged, Problem: prose.Problem{Message: err.Error(), Hint: console.Hint(err)}}
+		if strings.HasSuffix(path, "/"+etcd.Database) { // it is a member's own database, and no backup
+			refusal.Hint = "recover another member, or restore a backup; " + recovery.RevertHint
+		}
 		return nil, cmd.finish(ctx, control.RecoveryOf(nil, refusal))
 	} else if err != nil {
 		return nil, err

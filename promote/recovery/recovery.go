@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -39,6 +40,8 @@ type Recovery struct {
 	Settings Settings  // without a Snapshot, only Members is used
 	received *os.File  // see Receive
 
+	checked fs.FileInfo // the last database that has passed checkPages, as it was then; may be nil
+
 	Progress  Progress
 	Journaled io.Writer // receives a line "recover STEP" after each step
 }
@@ -60,12 +63,12 @@ func (r *Recovery) Run(ctx context.Context) (*Plan, error) {
 	if r.Snapshot != nil {
 		return r.restore(ctx)
 	}
-	unlock, err := r.lock()
+	unlock, err := r.lock(ctx)
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	data, plan, err := r.readPlan()
+	data, plan, err := r.readPlan(ctx)
 	if err != nil || plan.IsAlone() {
 		return plan, err
 	}

@@ -43,6 +43,7 @@ type survivor struct {
 	asked     atomic.Int32               // the connections to the other member's peer port
 	after     map[string]func(*survivor) // what happens after a step
 	lastStep  string
+	said      []string // the formats of the progress
 }
 
 func newSurvivor(t *testing.T) *survivor {
@@ -85,7 +86,7 @@ func (s *survivor) serveOther(plan *Plan) {
 	}
 }
 
-func (*survivor) Sayf(string, ...any) {}
+func (s *survivor) Sayf(format string, _ ...any) { s.said = append(s.said, format) }
 
 // Write is called after each step.
 func (s *survivor) Write(line []byte) (int, error) {
@@ -232,4 +233,44 @@ func TestLearnerThatServesIsAVoter(t *testing.T) {
 			t.Errorf("got %+v", rows[0])
 		}
 	})
+}
+
+// The whole database is checked once for the plan, and again for the recovery only if it has changed in between.
+func TestDatabaseIsCheckedAgainAfterAChange(t *testing.T) {
+	s := newSurvivor(t)
+	for range 2 {
+		_, err := s.Check(t.Context())
+		must(t, err)
+	}
+	if len(s.said) != 1 {
+		t.Errorf("got the steps %q, want one check", s.said)
+	}
+
+	must(t, os.Truncate(s.Database(), 8192))
+	must(t, os.Chtimes(s.Database(), time.Time{}, time.Now().Add(time.Minute)))
+	if refused, ok := errors.AsType[*RefusedError](s.run()); !ok || refused.Code != Damaged || len(s.said) != 2 {
+		t.Errorf("got %v after the steps %q", refused, s.said)
+	}
+}
+
+// An interrupted check says nothing about the data.
+func TestCheckIsInterrupted(t *testing.T) {
+	s := newSurvivor(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	if _, err := s.Check(ctx); !errors.Is(err, context.Canceled) || s.checked != nil {
+		t.Errorf("got %v", err)
+	}
+}
+
+// A member that lists only itself is no cluster of one unless its etcd runs, because its data may be damaged.
+func TestLoneMemberWhoseEtcdIsDown(t *testing.T) {
+	s := newSurvivor(t)
+	list := member.List{ClusterID: 7, Members: []member.Member{{ID: 1, Name: "m1", ClientURLs: []string{"http://m1:2379"}}}}
+
+	_, err := s.CheckRunning(t.Context(), 1, list)
+	if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.Code != EtcdRuns {
+		t.Errorf("got %v", err)
+	}
 }

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -69,10 +70,10 @@ func (r *Recovery) logNearby() string {
 	return ""
 }
 
-// refuseData returns the refusal of a recovery whose log is missing or doesn't fit. It names the database that can be
+// refuseData returns the refusal of a recovery whose data is missing or damaged. It names the database that can be
 // restored instead, if there is one.
-func (r *Recovery) refuseData(code Code, problem string) *RefusedError {
-	database, revision := r.NewestDatabase()
+func (r *Recovery) refuseData(ctx context.Context, code Code, problem string) *RefusedError {
+	database, revision := r.NewestDatabase(ctx)
 	if database == "" {
 		return refuse(code, otherDataHint, "%s", problem)
 	}
@@ -89,15 +90,16 @@ func (r *Recovery) refuseData(code Code, problem string) *RefusedError {
 	return refuse(code, hint, "%s; the database %s is readable, at revision %d", problem, database, revision)
 }
 
-// checkDatabase refuses a file without a checksum, unless it is a database of this member, whose log is of no use.
+// checkOwnDatabase refuses a file without a checksum, unless it is a database of this member, whose log is of no use.
 // old is where the member's old data is.
-func (r *Recovery) checkDatabase(old storage.Paths) error {
+func (r *Recovery) checkOwnDatabase(ctx context.Context, old storage.Paths) error {
 	if r.ownDatabase(old) == "" {
 		return refuse(Damaged, "use another backup; without a checksum, only this member's own member/snap/db can be restored",
 			"%s %v", r.Snapshot.Path, storage.ErrNoChecksum)
 	}
 	// After an interruption, the database can't be read.
-	if data, err := storage.Read(r.Paths); err == nil && member.HasID(data.Members, data.ID) {
+	data, err := storage.Read(r.Paths)
+	if err == nil && member.HasID(data.Members, data.ID) && r.checkPages(ctx, r.Database()) == nil {
 		hint := prose.F("start its etcd; if the cluster has lost its quorum for good, run this command without --snapshot; only if neither works, move the files out of %s",
 			storage.Paths{DataDir: r.Shown, WALDir: r.WALDir}.WAL())
 		return refuse(HasLog, hint, "the log of the member in %s is intact, and may have writes that its database lacks", r.Shown)

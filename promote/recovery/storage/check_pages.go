@@ -33,8 +33,8 @@ func treeSize(bucket *bolt.Bucket) (size int64, _ error) {
 	if bucket.Root() == 0 { // see checkInlineBucket
 		return 0, nil
 	}
-	info := bucket.Tx().DB().Info()
-	file, pageSize := unsafe.Slice((*byte)(unsafe.Add(nil, info.Data)), bucket.Tx().Size()), int64(info.PageSize)
+	file := mappedFile(bucket.Tx())
+	pageSize := int64(bucket.Tx().DB().Info().PageSize)
 	hasBuckets := bucket.Root() == bucket.Tx().Cursor().Bucket().Root()
 
 	for todo := []uint64{uint64(bucket.Root())}; len(todo) > 0; {

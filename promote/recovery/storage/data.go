@@ -113,7 +113,8 @@ type Data struct {
 	db  *database
 }
 
-// Read returns what a member's files contain. It changes no file.
+// Read returns what a member's files contain. It changes no file. It only reads a few pages of the database, so it misses
+// most damage there: see CheckDatabase.
 func Read(p Paths) (d *Data, err error) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() { // etcd's libraries report most damage with a panic
@@ -149,6 +150,10 @@ func Read(p Paths) (d *Data, err error) {
 	}
 	return d, nil
 }
+
+// NextDatabase returns the database with which etcd will serve. That is Database, unless a newer one from the leader waits
+// to replace it.
+func (d *Data) NextDatabase() string { return d.db.path }
 
 // maxUnlogged is far more entries than a follower applies before they are in its log.
 const maxUnlogged = 100_000

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -70,15 +71,12 @@ func (p Paths) OwnDatabases() []string {
 	return slices.DeleteFunc(p.Databases(), func(path string) bool { return !databaseName.MatchString(path) })
 }
 
-// NewestDatabase returns the one of OwnDatabases with the highest revision, or "" if none can be read. It only reads a
-// few pages of each.
-func (p Paths) NewestDatabase() (newest string, revision int64) {
+// NewestDatabase returns the one of OwnDatabases with the highest revision, or "" if none passes CheckDatabase.
+func (p Paths) NewestDatabase(ctx context.Context) (newest string, revision int64) {
 	for _, path := range p.OwnDatabases() {
-		ignoreDamage(func() {
-			if db, err := readDatabase(path); err == nil && db.revision > revision {
-				newest, revision = path, db.revision
-			}
-		})
+		if db, err := CheckDatabase(ctx, path); err == nil && db.Revision > revision {
+			newest, revision = path, db.Revision
+		}
 	}
 	return newest, revision
 }

@@ -14,6 +14,7 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 	"go.etcd.io/etcd/server/v3/storage/schema"
+	"golang.org/x/sys/unix"
 
 	"etcdops/discover/member"
 )
@@ -65,6 +66,16 @@ func VerifySnapshot(ctx context.Context, file *os.File) (*Snapshot, error) {
 	default: // without a checksum, the content may show better what is wrong
 		return s, cmp.Or(readErr, err)
 	}
+}
+
+// CheckDatabase is ReadSnapshot for a stopped member's database.
+func CheckDatabase(ctx context.Context, path string) (*Snapshot, error) {
+	file, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0) // doesn't block on a named pipe
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	return ReadSnapshot(ctx, file)
 }
 
 // compareChecksum finds the checksum as etcd does: the size of a database is a multiple of 512.

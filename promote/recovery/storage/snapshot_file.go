@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime/debug"
 	"time"
+	"unsafe"
 
 	bolt "go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
@@ -67,7 +68,18 @@ func openSnapshot(file *os.File) (tx *bolt.Tx, size int64, _ error) {
 		defer closeSnapshot(tx)
 		return nil, 0, DamagedError(fmt.Sprintf("is cut short: it has %d of at least %d bytes", info.Size(), tx.Size()))
 	}
+	enableReadAhead(tx)
 	return tx, info.Size(), nil
+}
+
+// enableReadAhead undoes bbolt's MADV_RANDOM, with which a file that isn't cached takes one read for each page.
+func enableReadAhead(tx *bolt.Tx) {
+	_ = unix.Madvise(mappedFile(tx), unix.MADV_NORMAL) // it only affects the speed
+}
+
+// mappedFile returns the memory in which bbolt has a transaction's pages.
+func mappedFile(tx *bolt.Tx) []byte {
+	return unsafe.Slice((*byte)(unsafe.Add(nil, tx.DB().Info().Data)), tx.Size())
 }
 
 func closeSnapshot(tx *bolt.Tx) {

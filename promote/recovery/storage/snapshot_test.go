@@ -154,3 +154,23 @@ func TestDamagedSnapshots(t *testing.T) {
 		}
 	}
 }
+
+// Without the read-ahead, the check of a file that isn't cached waits for the disk at each page.
+func TestSnapshotIsReadAhead(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "db")
+	check(t, os.WriteFile(path, databaseOf(t, nil, compaction{}), 0o600))
+	file, err := os.Open(path)
+	check(t, err)
+	defer file.Close()
+
+	check(t, viewSnapshot(file, func(*bolt.Tx, int64) error {
+		mappings, err := os.ReadFile("/proc/self/smaps")
+		_, ours, _ := strings.Cut(string(mappings), path)
+		_, flags, _ := strings.Cut(ours, "VmFlags:")
+		flags, _, _ = strings.Cut(flags, "\n")
+		if flags == "" || slices.Contains(strings.Fields(flags), "rr") { // "random read": see proc_pid_smaps(5)
+			t.Errorf("the file is mapped with the flags %q", flags)
+		}
+		return err
+	}))
+}

@@ -1,6 +1,7 @@
 package scripttest
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -70,6 +71,31 @@ func damage(args []string) error {
 		if binary.NativeEndian.Uint64(page) == uint64(at/os.Getpagesize()) && page[flagsAt] == isBranch {
 			key := secondEntryAt + int(binary.NativeEndian.Uint32(page[secondEntryAt:]))
 			_, err = file.WriteAt([]byte{page[key+5] ^ 1}, int64(at+key+5))
+		}
+	}
+	return err
+}
+
+// tear implements the program "tear". It fills each page of a database that has a text with zeros, as if
+// the disk had lost it. If only the last commit has written the text, that commit is torn.
+//
+//	tear FILE TEXT
+func tear(args []string) error {
+	content, err := os.ReadFile(args[0])
+	if err != nil {
+		return err
+	}
+	file, err := os.OpenFile(args[0], os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+
+	err = errors.New("it doesn't have that text")
+	size := os.Getpagesize()
+	for at := 0; at < len(content); at += size {
+		if bytes.Contains(content[at:at+size], []byte(args[1])) {
+			_, err = file.WriteAt(make([]byte, size), int64(at))
 		}
 	}
 	return err

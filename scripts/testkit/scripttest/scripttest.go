@@ -61,6 +61,7 @@ func Main(m *testing.M, programs map[string]func(args []string) error) {
 	}
 	programs["nobody"] = func(args []string) error { return nobody(programs, args) }
 	programs["running"], programs["damage"] = running, damage
+	programs["tear"] = tear
 	programs["on"] = on
 	programs["terminal"], programs["follow"] = terminal, follow
 	mains := map[string]func(){}
