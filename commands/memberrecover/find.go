@@ -25,15 +25,15 @@ const nameDataHint prose.Text = "name the member's data directory with --data-di
 // find returns the member that the flags name, or else a promoted member, or else the member in this machine's etcd
 // settings.
 func (cmd *command) find(ctx context.Context) (localMember, error) {
+	cmd.unit = platform.ReadUnit(cmd.Root)
 	file, err := cmd.namedFile(ctx)
 	if err != nil {
 		return nil, err
 	}
 	dataDir := cmd.DataDir
 	if file != nil {
-		if dataDir = cmp.Or(cmd.Flags["data-dir"].Text, file.DataDir()); dataDir == "" {
-			cmd.showNeededSettings()
-			return nil, console.UsageError(nameDataHint, "%s names no data directory", file.Path)
+		if dataDir, err = cmd.dataDirOf(file); err != nil {
+			return nil, err
 		}
 	}
 
@@ -71,12 +71,25 @@ func (cmd *command) find(ctx context.Context) (localMember, error) {
 	}
 
 	if dataDir == "" {
-		dataDir = file.DataDir()
+		if dataDir, err = cmd.dataDirOf(file); err != nil {
+			return nil, err
+		}
 	}
 	if err := cmd.checkVariables(ctx, dataDir); err != nil {
 		return nil, err
 	}
 	return cmd.openStopped(ctx, dataDir, file)
+}
+
+// dataDirOf returns --data-dir, or else the directory with which etcd starts the member in a file.
+func (cmd *command) dataDirOf(file *platform.Etcd) (string, error) {
+	if dir := cmd.Flags["data-dir"].Text; dir != "" {
+		return dir, nil
+	}
+	if file.DataDir() == "" {
+		cmd.showNeededSettings()
+	}
+	return cmd.unit.DataDirOf(file)
 }
 
 // checkVariables returns an error if a variable names another member's data directory, unless --data-dir decides.
@@ -95,7 +108,7 @@ func (cmd *command) checkVariables(ctx context.Context, chosen string) error {
 
 	for _, other := range []config.Value{cmd.Variables["data-dir"], inFile} {
 		isProxys := datadir.Exists(filepath.Join(other.Text, datadir.ProxyDir))
-		if other.Text != "" && other.Text != chosen && !sameFile(other.Text, chosen) && !isProxys {
+		if other.Text != "" && !platform.SamePath(other.Text, chosen) && !isProxys {
 			return console.UsageError(prose.F("for the first, add `--data-dir %s`; for the second, use only `--data-dir %s`", console.Quote(chosen), console.Quote(other.Text)),
 				"can't tell which is meant: the member in %s or the one in %s (through %s)", chosen, other.Text, other.Where)
 		}
@@ -112,6 +125,7 @@ func (cmd *command) namedFile(ctx context.Context) (file *platform.Etcd, err err
 	if file, err = platform.Named(ctx, cmd.Root, path); err != nil {
 		return nil, console.UsageError(prose.F("check it with: `ls -lL %s`", console.Quote(path)), "--%s: %w", config.FileFlag, err)
 	}
+	file.AddUnit(cmd.unit)
 	return file, file.Err
 }
 
@@ -122,19 +136,24 @@ func (cmd *command) localFile(dataDir string) (*platform.Etcd, error) {
 	var found, withoutData []*platform.Etcd
 	for _, file := range platform.Find(cmd.Root) {
 		unread = cmp.Or(unread, file.Err)
-		isIn := func(dir string) bool {
-			return dir != "" && (filepath.Clean(dir) == filepath.Clean(file.DataDir()) || sameFile(dir, file.DataDir()))
-		}
+		isEmpty := file.IsEmpty() // a package leaves an empty file and a unit, even if its etcd isn't used
+		file.AddUnit(cmd.unit)
+		isIn := func(dir string) bool { return platform.SamePath(dir, file.DataDir()) }
 		switch {
 		case !file.IsMember(), slices.ContainsFunc(found, func(other *platform.Etcd) bool { return isIn(other.DataDir()) }):
 			// The file describes no member, or a member that an earlier file has described.
 		case isIn(dataDir), dataDir == "" && (file.Platform.ManagesMembers() || mayHaveData(file.DataDir())):
 			found = append(found, file)
-		case dataDir == "" && file.DataDir() != "" && !file.IsEmpty(): // a package leaves an empty file even if its etcd isn't used
+		case dataDir == "" && file.DataDir() != "" && !isEmpty:
 			withoutData = append(withoutData, file)
 		}
 	}
-	if len(found) == 0 && cmd.snapshot != nil {
+	// A restore needs no data. For a recovery, the data may be where the unit says, and the refusal should name that place.
+	isContradicted := func(file *platform.Etcd) bool {
+		_, err := cmd.unit.DataDirOf(file)
+		return err != nil
+	}
+	if len(found) == 0 && (cmd.snapshot != nil || slices.ContainsFunc(withoutData, isContradicted)) {
 		found = withoutData
 	}
 
@@ -158,10 +177,4 @@ func (cmd *command) localFile(dataDir string) (*platform.Etcd, error) {
 func mayHaveData(dataDir string) bool {
 	_, err := os.Stat(filepath.Join(dataDir, datadir.MemberDir))
 	return dataDir != "" && (err == nil || errors.Is(err, os.ErrPermission))
-}
-
-func sameFile(path, other string) bool {
-	first, err := os.Stat(path)
-	second, otherErr := os.Stat(other)
-	return err == nil && otherErr == nil && os.SameFile(first, second)
 }

@@ -62,6 +62,7 @@ type command struct {
 	Options
 	start   prose.Text     // the sentence that tells the operator to start the member; "" if its agent starts it
 	file    *platform.Etcd // the settings of a stopped member; may be nil
+	unit    *platform.Unit // this machine's etcd.service
 	dataDir string         // that of a stopped member, as an absolute path
 
 	snapshot *recovery.Snapshot // nil without --snapshot

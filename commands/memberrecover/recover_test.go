@@ -224,22 +224,25 @@ func TestRestoreAsksForTheLog(t *testing.T) {
 		"the log is damaged":              {files{env: variables, database: "keys", "a/member/wal/0-0.wal": ""}, "", false},
 		"the log is said to be lost":      {files{env: variables, database: "keys"}, "wal-dir", false},
 		"the settings have a lost log":    {files{env: variables + "ETCD_WAL_DIR=ROOT/gone\n", database: "keys"}, "", false},
-		"the unit has the log":            {files{env: variables, unit: "ExecStart=etcd --wal-dir=/wal\n"}, "", true},
+		"the unit has the log":            {files{env: variables, unit: "ExecStart=etcd --data-dir=ROOT/a --wal-dir=/wal\n"}, "", true},
 		"the unit has it, no settings":    {files{unit: "Environment=ETCD_WAL_DIR=/wal\n"}, "data-dir", true},
 		"the unit isn't the pod's":        {files{kubeadm: pod, unit: "ExecStart=etcd --wal-dir=/wal\n"}, "", false},
-		"the unit has the data":           {files{env: variables, unit: "ExecStart=etcd --data-dir=/b\n"}, "", true},
-		"the flag differs from the unit":  {files{env: variables, unit: "ExecStart=etcd --data-dir=ROOT/ab\n"}, "data-dir", true},
+		"the unit has another member's":   {files{env: variables, unit: "ExecStart=etcd --data-dir=ROOT/ab --wal-dir=/wal\n"}, "data-dir", false},
+		"the unit has it, and an old log": {files{env: variables, database: "keys", "a/member/wal/0-0.wal": "", unit: "ExecStart=etcd --data-dir=ROOT/a --wal-dir=/wal\n"}, "", true},
 		"the unit has the same data":      {files{env: variables, unit: "ExecStart=etcd --data-dir ROOT/a/ --name m1\n"}, "", false},
 		"the flag names the log's parent": {files{env: variables, database: "keys", "disk/wal/0-0.wal": ""}, "disk", true},
 		"the flag passes the log by":      {files{env: variables, database: "keys", "a/member/wal/0-0.wal": "", "disk/x": ""}, "disk", true},
-		"the unit's log isn't lost":       {files{env: variables, database: "keys", unit: "ExecStart=etcd --wal-dir ROOT/w\n", "w/0-0.wal": ""}, "wal-dir", true},
-		"the unit's log is another's":     {files{env: variables, unit: "ExecStart=etcd --wal-dir ROOT/w\n", "w/0-0.wal": ""}, "wal-dir", false},
+		"the unit's log isn't lost":       {files{env: variables, database: "keys", unit: "ExecStart=etcd --data-dir ROOT/a --wal-dir ROOT/w\n", "w/0-0.wal": ""}, "wal-dir", true},
+		"the unit's log is another's":     {files{env: variables, unit: "ExecStart=etcd --data-dir ROOT/a --wal-dir ROOT/w\n", "w/0-0.wal": ""}, "wal-dir", false},
 		"the flag names a new disk":       {files{env: variables, database: "keys", "disk/lost+found/x": ""}, "disk", false},
 		"the unit has it, and the flag":   {files{env: variables, unit: "ExecStart=etcd --data-dir=ROOT/a\n"}, "data-dir", false},
 	} {
 		root := t.TempDir()
 		must(t, os.Mkdir(filepath.Join(root, "a"), 0o700))
 		for path, text := range test.files {
+			if path == unit {
+				text = "[Service]\n" + text
+			}
 			writeFile(t, filepath.Join(root, path), strings.ReplaceAll(text, "ROOT", root))
 		}
 
@@ -256,6 +259,9 @@ func TestRestoreAsksForTheLog(t *testing.T) {
 		cmd.Flags = config.Values{test.flag: value}
 
 		m, err := cmd.find(t.Context())
+		if test.asks && codeOf(err) == console.ExitUsage && strings.Contains(string(console.Hint(err)), "--wal-dir /wal") {
+			continue // the unit's directory is named before any data is read
+		}
 		must(t, err)
 		r, err := m.check(t.Context())
 		must(t, err)
@@ -316,6 +322,25 @@ func TestFindForRestore(t *testing.T) {
 		cmd.snapshot = new(recovery.Snapshot)
 		if _, err := cmd.find(t.Context()); (err == nil) != (test.hint == "") || (err != nil && !strings.Contains(string(console.Hint(err)), test.hint)) {
 			t.Errorf("%s: got %v, with the hint %q", name, err, console.Hint(err))
+		}
+	}
+}
+
+// The refusal names both directories, also if only the unit's has data, or only the file's.
+func TestFindNamesBothDirectories(t *testing.T) {
+	for _, withData := range []string{"in-file", "in-unit"} {
+		for _, snapshot := range []*recovery.Snapshot{nil, {}} {
+			root := t.TempDir()
+			writeFile(t, filepath.Join(root, withData, "member/snap/db"), "")
+			writeFile(t, filepath.Join(root, "etc/default/etcd"), "ETCD_DATA_DIR="+root+"/in-file")
+			writeFile(t, filepath.Join(root, "etc/systemd/system/etcd.service"), "[Service]\nExecStart=/usr/bin/etcd --data-dir "+root+"/in-unit")
+
+			cmd := newCommand(root)
+			cmd.snapshot = snapshot
+			_, err := cmd.find(t.Context())
+			if codeOf(err) != console.ExitUsage || !strings.Contains(err.Error(), "/in-file") || !strings.Contains(err.Error(), "/in-unit") {
+				t.Errorf("with data %s and the snapshot %v: got %v", withData, snapshot, err)
+			}
 		}
 	}
 }

@@ -116,17 +116,3 @@ func (m *stopped) ownersFile(file *platform.Etcd) (string, error) {
 	}
 	return parent, nil
 }
-
-// addUnit notes a unit that may give etcd other directories than the restore has. etcd would ignore a database in the
-// wrong place, and replay a log in another place over the snapshot. file may be nil.
-func (cmd *command) addUnit(m *stopped, file *platform.Etcd) {
-	if file != nil && file.Image != "" { // no unit starts a pod's etcd
-		return
-	}
-	m.Settings.Unit, m.Settings.UnitsLog = platform.UnitWith(cmd.Root, platform.WALDirSetting)
-
-	// A unit can override variables, but not a config file.
-	if unit, dataDir := platform.UnitWith(cmd.Root, platform.DataDirSetting); file != nil && !file.IsYAML && dataDir != m.DataDir {
-		m.Settings.Unit = cmp.Or(m.Settings.Unit, unit)
-	}
-}

@@ -27,7 +27,8 @@ import (
 // stopped is a member that no agent runs. This process does the work.
 type stopped struct {
 	recovery.Recovery
-	content io.Reader // the snapshot's file, if there is one
+	content    io.Reader // the snapshot's file, if there is one
+	isPromoted bool
 }
 
 func (m *stopped) check(ctx context.Context) (*control.Recovery, error) {
@@ -46,7 +47,10 @@ func (m *stopped) recover(ctx context.Context) (*control.Recovery, error) {
 
 // openStopped makes this process the owner of the data, before it reads any data or runs a program. file may be nil.
 func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platform.Etcd) (_ localMember, err error) {
-	m := &stopped{recovery.Recovery{Etcd: cmd.Etcd, Environ: cmd.Environ, Progress: cmd.Console, Journaled: cmd.Journaled, Snapshot: cmd.snapshot}, cmd.content}
+	m := &stopped{
+		Recovery: recovery.Recovery{Etcd: cmd.Etcd, Environ: cmd.Environ, Progress: cmd.Console, Journaled: cmd.Journaled, Snapshot: cmd.snapshot},
+		content:  cmd.content,
+	}
 	m.WALDir, cmd.start = cmd.Flags["wal-dir"].Text, "Start etcd as usual."
 	if file != nil {
 		m.WALDir, cmd.file = cmp.Or(m.WALDir, file.WALDir()), file
@@ -72,7 +76,6 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 		return nil, err
 	}
 	if m.Snapshot != nil {
-		cmd.addUnit(m, file)
 		m.Settings.KnowsLog = m.WALDir != "" && !cmd.HasFlag("wal-dir", config.FileFlag) // nobody has typed it just now
 	}
 	if m.Inspector, err = cmd.inspector(ctx, file); err != nil {
@@ -86,7 +89,23 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 		return nil, fmt.Errorf("become user %s: %w", datadir.UserName(owner.UID), err)
 	}
 	m.DataDir = filepath.Join(dir, missing)
-	return m, cmd.addPromotion(m)
+	if err := cmd.addPromotion(m); err != nil {
+		return nil, err
+	}
+	return m, cmd.checkLogInUnit(m, file)
+}
+
+// checkLogInUnit returns an error if etcd.service may have the member's log elsewhere, unless --wal-dir decides. file may be nil.
+func (cmd *command) checkLogInUnit(m *stopped, file *platform.Etcd) error {
+	// A pod has no unit, and a promoted member's journal names its log.
+	if m.isPromoted || (file != nil && file.Image != "") {
+		return nil
+	}
+	if cmd.HasFlag("wal-dir") {
+		m.Settings.UnitsLog = cmd.unit.WALDir()
+		return nil
+	}
+	return cmd.unit.CheckWALDir(file, m.Shown, m.WALDir)
 }
 
 // owner returns the user who has the data, if this process may work as that user.
@@ -170,6 +189,7 @@ func (cmd *command) addPromotion(m *stopped) error {
 		m.Settings.Quota = cmp.Or(etcd.FlagValues(state.Plan.EtcdFlags)[recovery.QuotaFlag], state.Plan.Inherited[recovery.QuotaFlag])
 		m.Settings.StopHint = prose.F("stop its service, and run: %s", m.Snapshot.Command(m.Shown))
 	}
+	m.isPromoted = true
 	cmd.start = "Start the member's service as usual."
 	return nil
 }

@@ -20,7 +20,8 @@ import (
 
 const debiansFile = "/etc/default/etcd"
 
-// DataDir returns the member's data directory, or "" if it is unknown.
+// DataDir returns where to look for the member's data, or "" if that is unknown. It may be a guess, so a command that changes
+// the data uses Unit.DataDirOf.
 func (e *Etcd) DataDir() string {
 	dir := e.values["data-dir"].Text
 	if root, isDebians := strings.CutSuffix(e.Path, debiansFile); isDebians && dir == "" {

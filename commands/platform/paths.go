@@ -2,6 +2,7 @@ package platform
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 
@@ -76,4 +77,14 @@ func (c *container) mounted(path string) (volume, onHost string) {
 		}
 	}
 	return volume, ""
+}
+
+// SamePath reports whether two paths name the same file, which may be missing. "" names no file.
+func SamePath(path, other string) bool {
+	first, err := os.Stat(path)
+	second, otherErr := os.Stat(other)
+	if err == nil && otherErr == nil {
+		return os.SameFile(first, second)
+	}
+	return path != "" && other != "" && filepath.Clean(path) == filepath.Clean(other)
 }

@@ -11,6 +11,7 @@ func TestForcedByUnit(t *testing.T) {
 	const (
 		unit, early, late = "/etc/systemd/system/etcd.service", "/etc/systemd/system/etcd.service.d/10-a.conf", "/etc/systemd/system/etcd.service.d/override.conf"
 		variables         = "/etc/etcd/member.env"
+		packagesUnit      = "/lib/systemd/system/etcd.service"
 
 		start, forcedStart = "ExecStart=/usr/bin/etcd", "ExecStart=/usr/bin/etcd --force-new-cluster"
 		on, off            = "Environment=ETCD_FORCE_NEW_CLUSTER=true", "Environment=ETCD_FORCE_NEW_CLUSTER=false"
@@ -44,6 +45,7 @@ func TestForcedByUnit(t *testing.T) {
 		"shell":                     {files{unit: `ExecStart=/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd --name=\"${ETCD_NAME}\" --force-new-cluster"`}, unit},
 		"container":                 {files{unit: "ExecStart=/usr/bin/docker run -e ETCD_FORCE_NEW_CLUSTER=true etcd"}, unit},
 		"edited package":            {files{packagesUnit: forcedStart}, packagesUnit},
+		"replaced variable":         {files{packagesUnit: on, unit: start}, ""},
 		"replaced package":          {files{packagesUnit: forcedStart, unit: start}, ""},
 
 		"variable":               {files{late: on}, late},
@@ -65,8 +67,9 @@ func TestForcedByUnit(t *testing.T) {
 		"drop-in in the wrong section": {files{unit: on, late: "[Unit]\n" + off}, unit},
 		"copy of a drop-in":            {files{late + ".bak": on}, ""},
 
-		"file of variables":   {files{unit: "EnvironmentFile=-" + variables + "\n" + off, variables: "ETCD_NAME=m1\nETCD_FORCE_NEW_CLUSTER=\"true\""}, variables},
-		"comment in the file": {files{unit: "EnvironmentFile=" + variables, variables: "ETCD_NAME=m1\n#ETCD_FORCE_NEW_CLUSTER=true"}, ""},
+		"file of variables":     {files{unit: "EnvironmentFile=-" + variables + "\n" + off, variables: "ETCD_NAME=m1\nETCD_FORCE_NEW_CLUSTER=\"true\""}, variables},
+		"the file turns it off": {files{unit: "EnvironmentFile=" + variables + "\n" + on, variables: "ETCD_FORCE_NEW_CLUSTER=false"}, ""},
+		"comment in the file":   {files{unit: "EnvironmentFile=" + variables, variables: "ETCD_NAME=m1\n#ETCD_FORCE_NEW_CLUSTER=true"}, ""},
 	} {
 		for _, lineEnd := range []string{"\n", "\r\n"} {
 			root := t.TempDir()

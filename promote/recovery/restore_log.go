@@ -29,9 +29,6 @@ func (r *Recovery) checkLogPlace() error {
 	_, isInterrupted := r.OldData()
 	usual := storage.Paths{DataDir: r.Shown}.WAL()
 	hint := prose.F("give this command etcd's --wal-dir; if etcd has none, and its log is lost, add `%s`", quote.Shell("--wal-dir", usual))
-	if r.Settings.UnitsLog != "" {
-		hint = prose.F("if that unit starts this member, add `%s`; for another member, add `%s`", quote.Shell("--wal-dir", r.Settings.UnitsLog), quote.Shell("--wal-dir", usual))
-	}
 
 	switch other := r.logNearby(); {
 	case !isMissing, r.Settings.KnowsLog:
@@ -47,8 +44,6 @@ func (r *Recovery) checkLogPlace() error {
 		return refuse(NoLog, "correct --wal-dir; if it is right, and the log is lost, create that directory for etcd's user", "there is no directory %s", r.WALDir)
 	case r.WALDir != "":
 		return nil
-	case r.Settings.Unit != "":
-		return refuse(NoLog, "check --data-dir; "+hint, "there is no log in %s, and %s may name other directories", r.Shown, r.Settings.Unit)
 	case r.Size() > 0:
 		return refuse(NoLog, hint, "%s has a member's data but no log, so its etcd may have a --wal-dir", r.Shown)
 	}
