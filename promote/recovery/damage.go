@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/dustin/go-humanize"
+	"golang.org/x/sys/unix"
 
 	"etcdops/discover/datadir"
 	"etcdops/discover/prose"
@@ -68,7 +69,10 @@ func (r *Recovery) checkPages(ctx context.Context, path string) error {
 // explainPages returns the refusal for an error of checkPages, unless the check itself has failed.
 func (r *Recovery) explainPages(ctx context.Context, path string, err error) error {
 	shown := strings.Replace(path, r.DataDir, r.Shown, 1)
-	if !errors.As(err, new(storage.DamagedError)) {
+	switch {
+	case errors.Is(unix.Access("/proc/self/exe", unix.X_OK), fs.ErrPermission): // the check is a child process, and this one is no longer root's
+		return fmt.Errorf("%s can't be checked, because its owner may not run etcdops: allow that with chmod a+x", shown)
+	case !errors.As(err, new(storage.DamagedError)):
 		return fmt.Errorf("check %s: %w", shown, err)
 	}
 
