@@ -101,13 +101,8 @@ func (u *Unit) CheckWALDir(e *Etcd, dataDir, walDir string) error {
 	return console.UsageError(hint, "can't tell where etcd's log is: the settings name %s, but etcd.service %s", cmp.Or(walDir, "no --wal-dir"), inUnit.describe())
 }
 
-// WALDir returns the unit's --wal-dir, or "" if that is unknown.
-func (u *Unit) WALDir() string {
-	if dir := u.pathIn("wal-dir"); dir.isKnown() {
-		return dir.text
-	}
-	return ""
-}
+// WALDir returns the unit's --wal-dir, or "". It may have an unknown variable, so it is only a place to look for a log.
+func (u *Unit) WALDir() string { return u.pathIn("wal-dir").text }
 
 // askFor returns the hint to name a directory with a flag.
 func askFor(flag string, inUnit unitValue) prose.Text {
