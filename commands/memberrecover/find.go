@@ -148,12 +148,8 @@ func (cmd *command) localFile(dataDir string) (*platform.Etcd, error) {
 			withoutData = append(withoutData, file)
 		}
 	}
-	// A restore needs no data. For a recovery, the data may be where the unit says, and the refusal should name that place.
-	isContradicted := func(file *platform.Etcd) bool {
-		_, err := cmd.unit.DataDirOf(file)
-		return err != nil
-	}
-	if len(found) == 0 && (cmd.snapshot != nil || slices.ContainsFunc(withoutData, isContradicted)) {
+	// A restore needs no data. A recovery is refused later, with the directories that the file and the unit name.
+	if len(found) == 0 {
 		found = withoutData
 	}
 

@@ -344,3 +344,14 @@ func TestFindNamesBothDirectories(t *testing.T) {
 		}
 	}
 }
+
+// A recovery without data says where it has looked.
+func TestFindNamesTheEmptyDirectory(t *testing.T) {
+	root := t.TempDir()
+	writeFile(t, filepath.Join(root, "etc/default/etcd"), "ETCD_DATA_DIR="+root+"/in-file")
+
+	_, err := newCommand(root).find(t.Context())
+	if codeOf(err) != console.ExitUsage || !strings.Contains(err.Error(), root+"/in-file") {
+		t.Errorf("got %v", err)
+	}
+}

@@ -24,11 +24,13 @@ import (
 	"etcdops/promote/recovery"
 )
 
+// copyHint is the way to recover a promoted member's data without its journal.
+const copyHint = "copy its directory member into an empty directory, recover that, and start etcd there"
+
 // stopped is a member that no agent runs. This process does the work.
 type stopped struct {
 	recovery.Recovery
-	content    io.Reader // the snapshot's file, if there is one
-	isPromoted bool
+	content io.Reader // the snapshot's file, if there is one
 }
 
 func (m *stopped) check(ctx context.Context) (*control.Recovery, error) {
@@ -89,16 +91,20 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 		return nil, fmt.Errorf("become user %s: %w", datadir.UserName(owner.UID), err)
 	}
 	m.DataDir = filepath.Join(dir, missing)
-	if err := cmd.addPromotion(m); err != nil {
-		return nil, err
+
+	state, _, err := promote.ReadState(m.DataDir)
+	if err != nil {
+		return nil, console.Fail(console.ExitRefused, err, "restore that file; or "+copyHint)
 	}
-	return m, cmd.checkLogInUnit(m, file)
+	if state.Phase == promote.PhaseProxy { // the member wasn't promoted, so no journal names its log
+		return m, cmd.checkLogInUnit(m, file)
+	}
+	return m, cmd.addPromotion(m, state)
 }
 
 // checkLogInUnit returns an error if etcd.service may have the member's log elsewhere, unless --wal-dir decides. file may be nil.
 func (cmd *command) checkLogInUnit(m *stopped, file *platform.Etcd) error {
-	// A pod has no unit, and a promoted member's journal names its log.
-	if m.isPromoted || (file != nil && file.Image != "") {
+	if file != nil && file.Image != "" { // no unit starts a pod's etcd
 		return nil
 	}
 	if cmd.HasFlag("wal-dir") {
@@ -169,16 +175,9 @@ func (cmd *command) inspector(ctx context.Context, file *platform.Etcd) (*collec
 	return sources.Inspector(), nil
 }
 
-// addPromotion takes the log's directory and the program from the journal, if the member was promoted.
-func (cmd *command) addPromotion(m *stopped) error {
-	const copyHint = "copy its directory member into an empty directory, recover that, and start etcd there"
-	state, _, err := promote.ReadState(m.DataDir)
-	switch {
-	case err != nil:
-		return console.Fail(console.ExitRefused, err, "restore that file; or "+copyHint)
-	case state.Phase == promote.PhaseProxy:
-		return nil
-	case !state.Phase.IsMember() && !slices.Contains([]promote.Phase{promote.PhaseVoter, promote.PhaseLeaving}, state.Phase):
+// addPromotion takes the log's directory and the program from the journal of a promoted member.
+func (cmd *command) addPromotion(m *stopped, state promote.State) error {
+	if !state.Phase.IsMember() && !slices.Contains([]promote.Phase{promote.PhaseVoter, promote.PhaseLeaving}, state.Phase) {
 		// The agent's next steps could delete the data.
 		return console.Fail(console.ExitRefused, fmt.Errorf("%s hasn't finished joining its cluster, or has left it", state.Plan.Name),
 			"recover another member; if this one has the only data, "+copyHint)
@@ -189,7 +188,6 @@ func (cmd *command) addPromotion(m *stopped) error {
 		m.Settings.Quota = cmp.Or(etcd.FlagValues(state.Plan.EtcdFlags)[recovery.QuotaFlag], state.Plan.Inherited[recovery.QuotaFlag])
 		m.Settings.StopHint = prose.F("stop its service, and run: %s", m.Snapshot.Command(m.Shown))
 	}
-	m.isPromoted = true
 	cmd.start = "Start the member's service as usual."
 	return nil
 }
