@@ -259,7 +259,7 @@ func TestRestoreAsksForTheLog(t *testing.T) {
 		cmd.Flags = config.Values{test.flag: value}
 
 		m, err := cmd.find(t.Context())
-		if test.asks && codeOf(err) == console.ExitUsage && strings.Contains(string(console.Hint(err)), "--wal-dir /wal") {
+		if test.asks && codeOf(err) == console.ExitUsage && strings.Contains(err.Error(), " /wal ") {
 			continue // the unit's directory is named before any data is read
 		}
 		must(t, err)
@@ -341,6 +341,25 @@ func TestFindNamesBothDirectories(t *testing.T) {
 			if codeOf(err) != console.ExitUsage || !strings.Contains(err.Error(), "/in-file") || !strings.Contains(err.Error(), "/in-unit") {
 				t.Errorf("with data %s and the snapshot %v: got %v", withData, snapshot, err)
 			}
+		}
+	}
+}
+
+// A new disk belongs to root, so etcd's user couldn't open the restored data.
+func TestRestoreNamesTheUnitsUser(t *testing.T) {
+	needs.Root(t)
+	for user, want := range map[string]bool{"User=etcd": true, "User=root": false, "": false} {
+		root := t.TempDir()
+		must(t, os.Mkdir(root+"/disk", 0o755))
+		writeFile(t, filepath.Join(root, "etc/default/etcd"), "ETCD_DATA_DIR="+root+"/disk")
+		writeFile(t, filepath.Join(root, "etc/systemd/system/etcd.service"), "[Service]\nEnvironmentFile=/etc/default/etcd\nExecStart=/usr/bin/etcd\n"+user)
+
+		cmd := newCommand(root)
+		cmd.snapshot = new(recovery.Snapshot)
+		_, err := cmd.find(t.Context())
+		must(t, err)
+		if strings.Contains(string(cmd.start), "chown -R etcd: "+root+"/disk") != want {
+			t.Errorf("with %q, got %q", user, cmd.start)
 		}
 	}
 }

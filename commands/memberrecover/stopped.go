@@ -77,6 +77,9 @@ func (cmd *command) openStopped(ctx context.Context, dataDir string, file *platf
 	if err != nil {
 		return nil, err
 	}
+	if user := cmd.unit.UserOf(file); owner.UID == 0 && user != "" { // as on a new disk
+		cmd.start = prose.F("The data belongs to root, but etcd.service runs as %s, so first run: `%s`\n%s", user, console.Quote("chown", "-R", user+":", m.Shown), cmd.start)
+	}
 	if m.Snapshot != nil {
 		m.Settings.KnowsLog = m.WALDir != "" && !cmd.HasFlag("wal-dir", config.FileFlag) // nobody has typed it just now
 	}

@@ -23,6 +23,7 @@ type Unit struct {
 	command   unitValue            // ExecStart
 	variables map[string]unitValue // from Environment and EnvironmentFile
 	workDir   string
+	user      string
 
 	variableFiles []string // the paths in EnvironmentFile, also those that are missing
 	files         []string // all files that were read
@@ -49,8 +50,8 @@ var (
 
 	// unitBreak matches a comment, and the end of a continued line. A comment doesn't end such a line (systemd.syntax(7)).
 	unitBreak = regexp.MustCompile(`(?m)^[ \t]*[#;].*\n?|\\[ \t]*\n`)
-	// startSetting matches the name and the value of a setting that decides which flags and variables etcd gets.
-	startSetting = regexp.MustCompile(`(?m)^[ \t]*(ExecStart|Environment|EnvironmentFile|UnsetEnvironment|WorkingDirectory)[ \t]*=[ \t]*(.*?)[ \t]*$`)
+	// startSetting matches the name and the value of a setting that decides how etcd starts.
+	startSetting = regexp.MustCompile(`(?m)^[ \t]*(ExecStart|Environment|EnvironmentFile|UnsetEnvironment|WorkingDirectory|User)[ \t]*=[ \t]*(.*?)[ \t]*$`)
 	// exported matches a line of an EnvironmentFile that only a shell understands.
 	exported = regexp.MustCompile(`(?m)^[ \t]*export[ \t].*`)
 	// specifiers expands those that are the same on each machine.
@@ -80,6 +81,7 @@ func ReadUnit(root string) *Unit {
 
 	u.command = last(settings["ExecStart"])
 	u.workDir = cmp.Or(strings.TrimPrefix(last(settings["WorkingDirectory"]).text, "-"), "/")
+	u.user = last(settings["User"]).text
 	u.readCommand()
 	return u
 }
@@ -97,7 +99,7 @@ func (u *Unit) readSettings(root string) map[string][]unitValue {
 			if value == "" { // it resets the list
 				delete(settings, name)
 			}
-			u.isEdited = u.isEdited || !isPackaged
+			u.isEdited = u.isEdited || (!isPackaged && name != "User")
 		}
 	}
 	return settings
@@ -173,12 +175,7 @@ var forceWord = regexp.MustCompile(`(?:^|[\s"'=])(--?force-new-cluster|ETCD_FORC
 // variable on, so a flag counts in each of them, and so does a flag whose value is a variable.
 func ForcedByUnit(root string) string {
 	u := ReadUnit(root)
-	values := []unitValue{u.command}
-	for _, name := range slices.Sorted(maps.Keys(u.variables)) {
-		values = append(values, unitValue{name + "=" + u.variables[name].text, u.variables[name].path})
-	}
-
-	for _, value := range values {
+	for _, value := range u.texts(u.command.text) {
 		for _, match := range forceWord.FindAllStringSubmatch(value.text, -1) {
 			if isOn, err := strconv.ParseBool(match[2]); isOn || err != nil { // a flag needs no value
 				return match[1] + " in " + value.path

@@ -1,6 +1,8 @@
 package platform
 
 import (
+	"cmp"
+	"maps"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -65,7 +67,35 @@ func (u *Unit) setting(name string) unitValue {
 			return unitValue{u.words[n+1], u.command.path}
 		}
 	}
-	return u.variables[variable]
+	return cmp.Or(u.forScript(name, variable), u.variables[variable])
+}
+
+// anyDirectory matches data-dir or wal-dir at the end of any flag's or variable's name, and the value.
+var anyDirectory = regexp.MustCompile(`(?i)(data|wal)[-_]dir[= ]["']?([^\s"']+)`)
+
+// forScript returns the directory that a unit hands to a script or a container in some other form than etcd's own variable,
+// such as DATA_DIR, or a variable with flags. The script probably makes a flag of it.
+func (u *Unit) forScript(name, variable string) unitValue {
+	if u.isDirect {
+		return unitValue{}
+	}
+	for _, value := range u.texts(strings.Join(u.words, " ")) {
+		for _, match := range anyDirectory.FindAllStringSubmatch(value.text, -1) {
+			if strings.EqualFold(match[1]+"-dir", name) && !strings.HasPrefix(value.text, variable+"=") {
+				return unitValue{match[2], value.path}
+			}
+		}
+	}
+	return unitValue{}
+}
+
+// texts returns a form of the unit's command, and then each variable as NAME=VALUE.
+func (u *Unit) texts(command string) []unitValue {
+	texts := []unitValue{{command, u.command.path}}
+	for _, name := range slices.Sorted(maps.Keys(u.variables)) {
+		texts = append(texts, unitValue{name + "=" + u.variables[name].text, u.variables[name].path})
+	}
+	return texts
 }
 
 // pathIn is like setting for a path, which it makes absolute if it is known.

@@ -68,7 +68,7 @@ func (u *Unit) DataDirOf(e *Etcd) (string, error) {
 	}
 	inFile := e.values["data-dir"].Text
 	inUnit := u.pathIn("data-dir")
-	hint := askFor("data-dir", inUnit)
+	hint := u.askFor("data-dir", inFile)
 
 	switch {
 	case u.unread != "":
@@ -80,7 +80,7 @@ func (u *Unit) DataDirOf(e *Etcd) (string, error) {
 	case inUnit.text == "" && !u.isDirect: // there is no unit, or its script may pass the file's settings on
 		return inFile, nil
 	}
-	return "", console.UsageError(hint, "can't tell etcd's data directory: %s names %s, but etcd.service %s", e.Path, cmp.Or(inFile, "none"), inUnit.describe())
+	return "", console.UsageError(hint, "can't tell etcd's data directory: %s names %s, but etcd.service %s", e.Path, cmp.Or(inFile, "none"), u.describe(inUnit))
 }
 
 // CheckWALDir returns an error if the unit may give the member in dataDir another --wal-dir than walDir, which is "" for the
@@ -97,25 +97,47 @@ func (u *Unit) CheckWALDir(e *Etcd, dataDir, walDir string) error {
 	case inUnit.text == "" && (walDir == "" || !u.isDirect || !u.mayStart(e)): // the unit says nothing against walDir
 		return nil
 	}
-	hint := askFor("wal-dir", inUnit) + prose.F("; without that flag, etcd uses %s", usual)
-	return console.UsageError(hint, "can't tell where etcd's log is: the settings name %s, but etcd.service %s", cmp.Or(walDir, "no --wal-dir"), inUnit.describe())
+	hint := u.askFor("wal-dir", walDir) + prose.F("; without that flag, etcd uses %s", usual)
+	return console.UsageError(hint, "can't tell where etcd's log is: the settings name %s, but etcd.service %s", cmp.Or(walDir, "no --wal-dir"), u.describe(inUnit))
 }
 
 // WALDir returns the unit's --wal-dir, or "". It may have an unknown variable, so it is only a place to look for a log.
 func (u *Unit) WALDir() string { return u.pathIn("wal-dir").text }
 
-// askFor returns the hint to name a directory with a flag.
-func askFor(flag string, inUnit unitValue) prose.Text {
-	if inUnit.isKnown() {
-		return prose.F("if etcd uses the unit's directory, add `%s`; otherwise, give that flag the right one", console.Quote("--"+flag, inUnit.text))
+// OtherDataDir returns the unit's data directory if the unit may start the member in a file, but certainly not in dataDir.
+// Otherwise, it returns "". e may be nil.
+func (u *Unit) OtherDataDir(e *Etcd, dataDir string) string {
+	if !u.mayStart(e) || !u.isDirect || SamePath(u.pathIn("data-dir").text, dataDir) {
+		return ""
 	}
-	return prose.F("add `--%s DIR`, with the directory that etcd uses", flag)
+	return u.pathIn("data-dir").text
 }
 
-// describe continues a sentence about a unit with the directory that the unit has.
-func (v unitValue) describe() string {
-	if v.text == "" {
-		return "passes none to etcd"
+// UserOf returns the user as whom the unit starts the member in a file, or "" if that is root or unknown. e may be nil.
+func (u *Unit) UserOf(e *Etcd) string {
+	if !u.mayStart(e) || u.user == "root" || u.user == "0" {
+		return ""
 	}
-	return "has " + v.text + " (in " + v.path + ")"
+	return u.user
+}
+
+// askFor returns the hint to name a directory with a flag. inFile may be "".
+func (u *Unit) askFor(flag, inFile string) prose.Text {
+	inUnit := u.pathIn(flag)
+	if !inUnit.isKnown() || !u.isDirect { // the path may be one inside a container
+		return prose.F("add `--%s DIR`, with the directory on this machine that etcd uses", flag)
+	}
+	return prose.F("if etcd.service starts this member, add `%s`; if something else does, add `%s`",
+		console.Quote("--"+flag, inUnit.text), console.Quote("--"+flag, cmp.Or(inFile, "DIR")))
+}
+
+// describe continues a sentence about the unit with a directory that it has.
+func (u *Unit) describe(dir unitValue) string {
+	switch {
+	case dir.text == "":
+		return "passes none to etcd"
+	case !u.isDirect:
+		return "passes " + dir.text + " (in " + dir.path + ") to a script or a container"
+	}
+	return "has " + dir.text + " (in " + dir.path + ")"
 }

@@ -161,6 +161,9 @@ func TestDataDirOf(t *testing.T) {
 		"a missing config file":       {machine{inLib: debiansUnit, dropIn: restart + " --config-file=ROOT/my.yml", debiansFile: withA}, "", "/a none"},
 		"a script":                    {machine{inEtc: "ExecStart=/opt/start.sh", debiansFile: withA}, "/a", ""},
 		"a script may change it":      {machine{inEtc: readsIt + setsB + "\nExecStart=/opt/start.sh", debiansFile: noDir}, "", "/b"},
+		"a script's own variable":     {machine{inEtc: "Environment=DATA_DIR=/b\nExecStart=/opt/start.sh", debiansFile: withA}, "", "/a /b script"},
+		"a script's flags":            {machine{inEtc: readsIt + "Environment=\"OPTS=--data-dir /b\"\nExecStart=/opt/start.sh", debiansFile: withA}, "", "/a /b"},
+		"a script gets the same":      {machine{inEtc: readsIt + "Environment=DATA_DIR=/a\nExecStart=/opt/start.sh", debiansFile: withA}, "/a", ""},
 		"a shell that reads the file": {machine{inEtc: `ExecStart=/bin/sh -c "set -a; . /etc/default/etcd; exec etcd"`, debiansFile: withA}, "/a", ""},
 		"a container's path":          {machine{inEtc: readsIt + "ExecStart=/usr/bin/docker run image etcd --data-dir /b", debiansFile: noDir}, "", "/b"},
 		"a container's shell":         {machine{inEtc: readsIt + `ExecStart=/usr/bin/docker run image sh -c "etcd --data-dir /b"`, debiansFile: noDir}, "", "/b"},
@@ -201,6 +204,8 @@ func TestCheckWALDir(t *testing.T) {
 		"in the usual place":        {machine{inEtc: startsA + " --wal-dir /a/member/wal", debiansFile: withA}, "", ""},
 		"another member's":          {machine{inEtc: "ExecStart=/usr/bin/etcd --data-dir /b --wal-dir /v", debiansFile: withA}, "", ""},
 		"a script":                  {machine{inEtc: "ExecStart=/opt/start.sh", debiansFile: withLog}, "/w", ""},
+		"a script's flags":          {machine{inEtc: "Environment=\"OPTS=--wal-dir /v\"\nExecStart=/opt/start.sh", debiansFile: withA}, "", "/v"},
+		"a container's variable":    {machine{inEtc: "ExecStart=/usr/bin/docker run --env=ETCD_WAL_DIR=/v image", debiansFile: withA}, "", "/v"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file, unit := preferredFile(test.files.install(t))

@@ -21,7 +21,7 @@ import (
 
 // RevertHint ends the hint for a member's damaged database. A power cut may only have torn the last commit, whose
 // writes etcd then takes from its log.
-const RevertHint prose.Text = "without either, the previous commit may be intact, as after a power cut: `etcdops help lost-data` shows " +
+const RevertHint prose.Text = "without either, the previous commit may be intact, as after a power cut: the end of `etcdops help lost-data` shows " +
 	"how to get bbolt, run `bbolt surgery revert-meta-page` on a copy, and check the result"
 
 // readData returns a stopped member's data, unless any part of it is damaged.
