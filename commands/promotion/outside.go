@@ -35,10 +35,8 @@ func (cmd *command) showManualSteps(id member.MemberID, variables promote.Variab
 	cmd.sayf("1. Stop this proxy, disable its service, and delete %s.", filepath.Join(dir, datadir.ProxyDir))
 	cmd.sayf("2. Start etcd with these variables, as %s, who owns the data directory. For another user, first run: `chown -R USER: %s`",
 		cmp.Or(cmd.preview.Owner, "the proxy's user"), console.Quote(dir))
-	for _, one := range variables.Set {
-		if path, found := strings.CutPrefix(one, "ETCD_CLIENT_KEY_FILE="); found { // the operator hasn't typed this path
-			cmd.sayf("That user must be able to read the TLS files, including the proxy's %s.", path)
-		}
+	if slices.ContainsFunc(variables.Set, func(one string) bool { return strings.Contains(one, "_KEY_FILE=") }) {
+		cmd.sayf("That user must be able to read the TLS files.")
 	}
 	cmd.sayf("3. When etcd runs and has caught up, make it a voter:")
 	cmd.sayf("    `%s member promote %s`", etcdctl, id)

@@ -113,8 +113,13 @@ func (c *check) gateway(chain []*x509.Certificate, roots *x509.CertPool, revoked
 	if slices.ContainsFunc(revoked.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return e.SerialNumber.Cmp(chain[0].SerialNumber) == 0 }) {
 		err = errors.New("it was revoked")
 	}
-	if err != nil {
-		c.refuseHere("get a certificate that is also valid for clients (clientAuth); or, "+without,
-			"etcd would refuse all JSON requests, because it wouldn't accept %s as a client certificate: %v", certFile, err)
+	if err == nil {
+		return
 	}
+
+	hint := prose.Text("get a certificate that is also valid for clients (clientAuth)")
+	if c.Plan.Binary.SharesPorts() {
+		hint = "after --, give etcd a client certificate without a common name, in --client-cert-file and --client-key-file"
+	}
+	c.refuseHere(hint+"; or, "+without, "etcd would refuse all JSON requests, because it wouldn't accept %s as a client certificate: %v", certFile, err)
 }
