@@ -40,6 +40,7 @@ type Listed struct {
 
 	backup oldBackup
 	isPipe bool
+	remark string // a note below the table
 	err    error
 }
 
@@ -195,6 +196,7 @@ func listPage(files []*Listed, width int) console.Page {
 		}
 		table.Add(name, age, f.Revision, keys, humanize.Bytes(uint64(f.Size)), f.Verdict)
 		page.Note("", f.Problem)
+		page.Note("", f.remark)
 		page.Note("", markMeanings[f.backup.mark])
 		counts[f.Verdict]++
 	}

@@ -29,7 +29,8 @@ func checkAge(files []*Listed, maxAge time.Duration, now time.Time) (chosen []*L
 	all := splitSeries(files, now)
 	for _, s := range all {
 		others := slices.DeleteFunc(slices.Clone(all), func(other *series) bool { return other == s || other.dir != s.dir })
-		if slices.ContainsFunc(others, s.isRestoredAs) {
+		if n := slices.IndexFunc(others, s.isRestoredAs); n >= 0 {
+			s.dated[0].remark = fmt.Sprintf("%s: its age doesn't count, because a restore seems to have replaced it with %s", cmp.Or(s.cluster, s.dated[0].File), others[n].cluster)
 			continue
 		}
 

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"etcdops/commands/console"
 	"etcdops/commands/lookup/ask"
 	"etcdops/discover"
@@ -186,7 +188,7 @@ func (t *Target) checkAlone(answer *ask.Members, verdict *health.Verdict) error 
 	return console.UsageError(
 		prose.F("if %[1]s was restored or is new, keep the others off, and name only %[1]s: `%[2]s`; if it has lost its data, stop it first, and see `etcdops help lost-data`",
 			m.Name, endpointsFlag(m.AnsweredAt)),
-		"%s runs alone and looks like a new cluster, and %s doesn't answer", m.Name, answer.Silent[0])
+		"%s runs alone and looks like a new cluster, at revision %d, and nothing answers at %s", m.Name, m.Revision, english.WordSeries(answer.Silent, "or"))
 }
 
 // isNewFounder reports whether a member has founded its cluster alone, and has since had no further election, or no key.
